@@ -41,19 +41,25 @@ const STREAM_TIME: Duration = Duration::from_secs(10);
 impl Network {
     /// Joins the network: listens, and begins to dial. Runs on the runtime of the caller.
     pub async fn join(keys: Keypair, settings: Settings) -> Result<Self, NetworkError> {
+        let network = Self::start(keys, &settings)?;
+        for address in settings.listen {
+            network.listen(address).await?;
+        }
+        Ok(network)
+    }
+
+    /// Spawns the swarm. Not async on purpose: the crate that awaits an async function compiles its body, so every app
+    /// would compile libp2p's generic code again.
+    fn start(keys: Keypair, settings: &Settings) -> Result<Self, NetworkError> {
         let routes = Arc::new(Routes::default());
         let (commands, orders) = mpsc::channel(COMMANDS);
-        let (task, ends) = Task::new(keys, &settings, routes.clone(), orders)?;
+        let (task, ends) = Task::new(keys, settings, routes.clone(), orders)?;
         let Ends { control, peers, listening, kept } = ends;
         let (local, patience) = (task.local(), settings.stream_patience());
         spawn(task.run());
         accept(control.clone(), routes.clone(), patience);
         let opener = opener(control);
-        let network = Self { local, commands, opener, routes, patience, peers, listening, kept };
-        for address in settings.listen {
-            network.listen(address).await?;
-        }
-        Ok(network)
+        Ok(Self { local, commands, opener, routes, patience, peers, listening, kept })
     }
 }
 
