@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use rejoin::core::id::Root;
 use rejoin::{Grant, Node, Restore, Space, verify_backup};
+use rejoin_testkit::setting;
 use tempfile::TempDir;
 
 /// Who writes while backups are made.
@@ -141,8 +142,7 @@ async fn small_backup(folder: &TempDir) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_damage_to_a_backup_is_silent_and_none_is_restored() {
-    let damages =
-        std::env::var("REJOIN_BACKUP_FLIPS").ok().and_then(|text| text.parse().ok()).unwrap_or(2000);
+    let damages = setting("REJOIN_BACKUP_FLIPS", 2000);
     let folder = tempfile::tempdir().expect("a folder");
     let backup = small_backup(&folder).await;
     let sound = fs::read(&backup).expect("read");

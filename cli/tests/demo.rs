@@ -44,23 +44,32 @@ fn nothing_is_lost_and_nothing_comes_back() {
     assert!(verdict["rejoin"]["bytes"].as_u64() > Some(1000), "{verdict}");
 }
 
+fn finds(plant: &str, field: &str) {
+    let output = demo(&["--plant", plant]);
+    assert_eq!(output.status.code(), Some(1), "{plant}: {}", told(&output));
+    let phases = phases(&output);
+    let did = phases.iter().find(|phase| phase["phase"] == "plant").expect("it was planted");
+    let verdict = phases.last().expect("a verdict");
+    assert_eq!(verdict[field], 1, "{plant}: {verdict}");
+    let wrong = &verdict["wrong"][0];
+    assert_eq!(wrong["nodes"].as_array().map(Vec::len), Some(3), "{plant}: {verdict}");
+    // `map rm demo/airports KEY`, `counter add demo/edits 1`.
+    let words: Vec<&str> = did["did"].as_str().expect("words").split(' ').collect();
+    let row = if plant == "wrong-counter" { "edits".to_owned() } else { format!("airports/{}", words[3]) };
+    assert!(wrong["what"].as_str().is_some_and(|what| what.contains(&row)), "{plant}: {verdict}");
+}
+
 #[test]
-fn a_planted_fault_is_found_and_named() {
-    for (plant, field) in
-        [("lose-row", "lost"), ("resurrect-row", "resurrected"), ("wrong-counter", "miscounted")]
-    {
-        let output = demo(&["--plant", plant]);
-        assert_eq!(output.status.code(), Some(1), "{plant}: {}", told(&output));
-        let phases = phases(&output);
-        let did = phases.iter().find(|phase| phase["phase"] == "plant").expect("it was planted");
-        let verdict = phases.last().expect("a verdict");
-        assert_eq!(verdict[field], 1, "{plant}: {verdict}");
-        let wrong = &verdict["wrong"][0];
-        assert_eq!(wrong["nodes"].as_array().map(Vec::len), Some(3), "{plant}: {verdict}");
-        // `map rm demo/airports KEY`, `counter add demo/edits 1`.
-        let words: Vec<&str> = did["did"].as_str().expect("words").split(' ').collect();
-        let row =
-            if plant == "wrong-counter" { "edits".to_owned() } else { format!("airports/{}", words[3]) };
-        assert!(wrong["what"].as_str().is_some_and(|what| what.contains(&row)), "{plant}: {verdict}");
-    }
+fn a_lost_row_is_found_and_named() {
+    finds("lose-row", "lost");
+}
+
+#[test]
+fn a_resurrected_row_is_found_and_named() {
+    finds("resurrect-row", "resurrected");
+}
+
+#[test]
+fn a_wrong_counter_is_found_and_named() {
+    finds("wrong-counter", "miscounted");
 }

@@ -1,8 +1,17 @@
 //! Tasks and time of whatever this runs on: tokio's, or those of a page in a browser.
 
-pub(crate) use n0_future::task::{JoinHandle, spawn};
-pub(crate) use n0_future::time::sleep_until;
-pub use n0_future::time::{Instant, SystemTime, sleep, timeout};
+#[cfg(not(target_family = "wasm"))]
+pub use std::time::SystemTime;
+
+#[cfg(target_family = "wasm")]
+use n0_future as runtime;
+pub(crate) use runtime::task::{JoinHandle, spawn};
+#[cfg(target_family = "wasm")]
+pub use runtime::time::SystemTime;
+pub(crate) use runtime::time::sleep_until;
+pub use runtime::time::{Instant, sleep, timeout};
+#[cfg(not(target_family = "wasm"))]
+use tokio as runtime;
 use tokio::sync::{mpsc, oneshot};
 
 /// Work that goes on beside everything else, until this is dropped.

@@ -4,9 +4,11 @@
 //!
 //! | part | what | how much |
 //! |---|---|---|
+//! | [`projection`] | a read model in SQLite follows a space | `REJOIN_PROJECTION_KILLS` |
 //! | [`queue`] | three devices work through a queue, one of them is killed every so often | `REJOIN_QUEUE_JOBS`, `REJOIN_QUEUE_KILL_MS` |
 //! | [`saga`] | sagas whose process dies at each boundary of their steps | all of them |
 
+mod projection;
 mod queue;
 mod saga;
 
@@ -16,15 +18,11 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rejoin::Node;
+use rejoin_testkit::setting;
 
 /// What a started copy does, and the folder that it works in.
 const ROLE: &str = "REJOIN_KILLED_ROLE";
 const FOLDER: &str = "REJOIN_KILLED_FOLDER";
-
-/// A number from the environment.
-fn number(name: &str, otherwise: u64) -> u64 {
-    env::var(name).map_or(otherwise, |number| number.parse().expect("a number"))
-}
 
 /// A node in a folder, reachable on loopback only.
 async fn node(folder: &Path) -> Node {
@@ -70,7 +68,7 @@ impl Drop for Copy {
 
 /// Asks again and again until something is so.
 async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let limit = Duration::from_secs(number("REJOIN_KILLED_PATIENCE", 300));
+    let limit = Duration::from_secs(setting("REJOIN_KILLED_PATIENCE", 300));
     let waiting = async {
         while !is_so() {
             tokio::time::sleep(Duration::from_millis(20)).await;
@@ -84,6 +82,7 @@ async fn main() {
     if let Ok(role) = env::var(ROLE) {
         let folder = PathBuf::from(env::var_os(FOLDER).expect("a folder"));
         match role.as_str() {
+            "follower" => projection::work(&folder).await,
             "worker" => queue::work(&folder).await,
             "traveller" => saga::travel(&folder).await,
             other => panic!("nobody is called {other}"),
@@ -92,6 +91,9 @@ async fn main() {
     }
     let part = env::var("REJOIN_KILLED").ok();
     let is_wanted = |name| part.as_deref().is_none_or(|part| part == name);
+    if is_wanted("projection") {
+        projection::run().await;
+    }
     if is_wanted("queue") {
         queue::run().await;
     }

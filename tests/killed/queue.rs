@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 
 use rejoin::core::row::Kind;
 use rejoin::{Claimed, Grant, Result, Space, Terms};
+use rejoin_testkit::setting;
 
-use crate::{Copy, node, number, until};
+use crate::{Copy, node, until};
 
 const WORKERS: usize = 3;
 /// Jobs that one worker does side by side.
@@ -66,8 +67,8 @@ fn done(folders: &[tempfile::TempDir]) -> BTreeMap<u64, u32> {
 }
 
 pub(crate) async fn run() {
-    let jobs = number("REJOIN_QUEUE_JOBS", 600);
-    let pause = Duration::from_millis(number("REJOIN_QUEUE_KILL_MS", 2000));
+    let jobs = setting("REJOIN_QUEUE_JOBS", 600_u64);
+    let pause = Duration::from_millis(setting("REJOIN_QUEUE_KILL_MS", 2000));
     let home = tempfile::tempdir().expect("a folder");
     let node = node(home.path()).await;
     let space = node.create("office").await.expect("created");

@@ -5,18 +5,20 @@ use crate::tree::{File, Finding, places, plant};
 
 /// (package, what it may depend on, what only its tests and examples may use besides)
 const MAY_USE: &[(&str, &[&str], &[&str])] = &[
-    ("rejoin-core", &[], &[]),
-    ("rejoin-sim", &["rejoin-core"], &[]),
-    ("rejoin-net", &["rejoin-core"], &["rejoin-sim"]),
-    ("rejoin", &["rejoin-core", "rejoin-net"], &["rejoin", "rejoin-sim"]),
+    ("rejoin-testkit", &[], &[]),
+    ("rejoin-core", &[], &["rejoin-testkit"]),
+    ("rejoin-sim", &["rejoin-core"], &["rejoin-sim", "rejoin-testkit"]),
+    ("rejoin-net", &["rejoin-core"], &["rejoin-net", "rejoin-sim", "rejoin-testkit"]),
+    ("rejoin", &["rejoin-core", "rejoin-net"], &["rejoin", "rejoin-sim", "rejoin-testkit"]),
     ("rejoin-js", &["rejoin-core"], &[]),
     ("rejoin-wasm", &["rejoin", "rejoin-core", "rejoin-js", "rejoin-net"], &[]),
     ("rejoin-document", &["rejoin-core", "rejoin-js"], &[]),
     ("rejoin-network", &["rejoin-core", "rejoin-js", "rejoin-net"], &[]),
     ("rejoin-same", &["rejoin-core", "rejoin-sim"], &[]),
-    ("rejoin-cli", &["rejoin", "rejoin-core", "rejoin-net"], &[]),
+    ("rejoin-cli", &["rejoin", "rejoin-core", "rejoin-net"], &["rejoin-testkit"]),
     ("rejoin-desktop", &["rejoin"], &[]),
     ("rejoin-fuzz", &["rejoin"], &[]),
+    ("rejoin-released", &["rejoin", "rejoin-core", "rejoin-net", "rejoin-sim"], &[]),
 ];
 
 /// A package that is a workspace of its own (benches, fuzz, xtask) stands on top: it may use all, and none uses it.

@@ -362,7 +362,7 @@ What a peer has is known from its own word: up to now while the two are connecte
     /// Print what happened to a space here of late, to be replayed by whoever looks for a fault.
     #[command(after_help = "\
 It has no names, keys, values or ids in it: numbers stand in their place. It still tells how many devices write, when, apart from each
-other, and which rows change together. `cargo run -p rejoin-sim --profile ci -- replay FILE` does it again.")]
+other, and which rows change together. `cargo run -p rejoin-sim -- replay FILE` does it again.")]
     Record {
         /// The name of the space, or the beginning of its id.
         space: String,

@@ -1,4 +1,4 @@
-//! The data set of the demo: airports as published, see examples/data/README.md.
+//! The data set of the demo: airports as published, see cli/data/README.md.
 
 use std::io::Read;
 
@@ -6,7 +6,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Map, Value};
 
 /// Within the program, so that the demo runs from anywhere.
-const FILE: &[u8] = include_bytes!("../../../examples/data/airports.tsv.lz4");
+const FILE: &[u8] = include_bytes!("../../data/airports.tsv.lz4");
 const COLUMNS: [&str; 8] = ["icao", "name", "city", "subd", "country", "elevation", "lat", "lon"];
 /// Columns from here on are numbers.
 const NUMBERS: usize = 5;

@@ -12,7 +12,8 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use forwarder::Forwarder;
-use node::{Node, amount, free_port, random};
+use node::{Node, free_port, random};
+use rejoin_testkit::setting;
 
 const PATIENCE: Duration = Duration::from_secs(90);
 /// Rounds of changes in which a bulk has to be caught under way often enough.
@@ -48,9 +49,9 @@ fn missing(node: &Node, acknowledged: &BTreeSet<String>) -> Vec<String> {
 
 #[test]
 fn every_acknowledged_write_survives_partitions_and_kills() {
-    let partitions = amount("REJOIN_LAB_PARTITIONS", 2);
-    let length = Duration::from_secs(amount("REJOIN_LAB_SECONDS", 2));
-    let kills = amount("REJOIN_LAB_KILLS", 4);
+    let partitions = setting::<u64>("REJOIN_LAB_PARTITIONS", 2);
+    let length = Duration::from_secs(setting::<u64>("REJOIN_LAB_SECONDS", 2));
+    let kills = setting::<u64>("REJOIN_LAB_KILLS", 4);
 
     let (mut ada, mut bo) = (Node::new("ada"), Node::new("bo"));
     let ticket = ada.json(&["new", "lab"])["ticket"].as_str().expect("a ticket").to_owned();
@@ -123,7 +124,7 @@ fn rows(count: u64) -> String {
 
 #[test]
 fn a_recent_divergence_costs_one_round_trip() {
-    let count = amount("REJOIN_LAB_ROWS", 5000);
+    let count = setting::<u64>("REJOIN_LAB_ROWS", 5000);
     let (mut ada, bo) = (Node::new("ada"), Node::new("bo"));
     let ticket = ada.json(&["new", "lab"])["ticket"].as_str().expect("a ticket").to_owned();
     bo.json(&["join", &ticket]);
@@ -215,9 +216,9 @@ fn interrupt(ada: &Node, bo: &Node, address: &str, length: &mut Duration) -> u64
 
 #[test]
 fn an_interrupted_bulk_shows_nothing_and_ends_equal() {
-    let count = amount("REJOIN_LAB_ROWS", 5000);
-    let changes = amount("REJOIN_LAB_CHANGES", 200);
-    let interruptions = amount("REJOIN_LAB_INTERRUPTIONS", 2);
+    let count = setting::<u64>("REJOIN_LAB_ROWS", 5000);
+    let changes = setting::<u64>("REJOIN_LAB_CHANGES", 200);
+    let interruptions = setting::<u64>("REJOIN_LAB_INTERRUPTIONS", 2);
     let (mut ada, mut bo) = (Node::new("ada"), Node::new("bo"));
     for node in [&mut ada, &mut bo] {
         // No log: every sync is a bulk. Small frames: it takes a while.

@@ -160,11 +160,6 @@ pub(crate) fn agree(nodes: &[&Node], space: &str, patience: Duration) {
     }
 }
 
-/// An amount, larger where the environment says so.
-pub(crate) fn amount(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
 pub(crate) fn free_port() -> u16 {
     let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
     listener.local_addr().expect("bound").port()

@@ -6,6 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rejoin_testkit::setting;
 use serde_json::Value;
 
 use crate::disk::Disk;
@@ -110,8 +111,7 @@ fn what_cannot_be_saved_or_restored_is_told_and_nothing_is_changed() {
 
 #[test]
 fn no_damaged_backup_is_restored() {
-    let flips =
-        std::env::var("REJOIN_BACKUP_FLIPS").ok().and_then(|text| text.parse().ok()).unwrap_or(24_usize);
+    let flips = setting("REJOIN_BACKUP_FLIPS", 24_usize);
     let home = lived();
     let backup = beside(&home, "b");
     home.json(&["backup", &backup]);

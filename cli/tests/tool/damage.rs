@@ -11,6 +11,7 @@ use std::thread;
 use rejoin::core::codec;
 use rejoin::core::store::{Commit, Table};
 use rejoin::net::store::{FORMAT, OpenOptions, RedbStore};
+use rejoin_testkit::{sample_or, setting};
 use serde_json::{Value, json};
 
 use crate::support::{Home, Random, rows, said};
@@ -127,7 +128,7 @@ fn a_store_that_was_cut_off_is_said_to_be() {
 
 #[test]
 fn a_flipped_store_serves_right_data_or_says_that_it_is_damaged() {
-    let flips = std::env::var("REJOIN_FLIPS").ok().and_then(|text| text.parse().ok()).unwrap_or(200_usize);
+    let flips = setting("REJOIN_FLIPS", sample_or(40, 200));
     let tally = Tally::default();
     thread::scope(|scope| {
         for seed in [0x9e37_79b9_7f4a_7c15, 0xd1b5_4a32_d192_ed03] {

@@ -2,7 +2,6 @@
 //!
 //! Needs the right to mount; without it each test says so on standard error and ends.
 
-use std::io::Write;
 use std::path::Path;
 use std::process::Command;
 
@@ -23,8 +22,7 @@ impl Disk {
         match disk.run(&["-t", "tmpfs", "-o", options, "rejoin-test"]) {
             Ok(()) => Some(disk),
             Err(why) => {
-                // Past the test harness, which keeps to itself what a passing test prints.
-                let _ = writeln!(std::io::stderr(), "\nSKIPPED: no file system of a limited size: {why}");
+                rejoin_testkit::skip(&format!("cannot mount a small file system: {why}"));
                 None
             }
         }

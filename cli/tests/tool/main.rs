@@ -17,6 +17,7 @@
 //! | [`process`] | signals, locks, commands at the same moment, long paths |
 //! | [`once`] | acts that are asked for again after a kill, tokens |
 //! | [`recording`] | what a node recorded leads where it stands, or the fault is named |
+//! | [`released`] | data directories, backups and tickets of release 0.1.0 still work |
 //! | [`hostile`] | strangers at the port and at the socket |
 //!
 //! [`support`] runs the command, [`normal`] takes out of an answer what differs from run to run.
@@ -40,6 +41,7 @@ mod once;
 mod process;
 mod queue;
 mod recording;
+mod released;
 mod rollback;
 mod secret;
 mod shapes;

@@ -36,9 +36,13 @@ echo met
 #[test]
 fn devices_on_one_network_find_each_other_without_an_address() {
     // Some systems do not let everybody have namespaces.
-    if !Command::new("unshare").args(ALONE).arg("true").status().is_ok_and(|status| status.success()) {
-        eprintln!("not tested: `unshare {} true` does not work here", ALONE.join(" "));
-        return;
+    if !Command::new("unshare")
+        .args(ALONE)
+        .args(["ip", "link"])
+        .output()
+        .is_ok_and(|ran| ran.status.success())
+    {
+        return rejoin_testkit::skip("`unshare` cannot make namespaces here, or `ip` (iproute2) is missing");
     }
     let home = Home::empty();
     let mut machines = Command::new("timeout");

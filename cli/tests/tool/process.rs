@@ -1,6 +1,5 @@
 //! Signals, locks, kills, commands at the same moment, long paths.
 
-use std::io::Write;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
@@ -147,9 +146,7 @@ fn secrets_are_for_their_owner_only() {
 #[test]
 fn another_user_gets_no_answer_whatever_the_mode_of_the_socket() {
     if !rustix::process::geteuid().is_root() {
-        // Past the test harness, which keeps to itself what a passing test prints.
-        let _ = writeln!(std::io::stderr(), "\nSKIPPED: only root can be another user");
-        return;
+        return rejoin_testkit::skip("only root can act as another user");
     }
     let home = Home::with_space("board");
     let serving = home.serve(&[]);

@@ -75,11 +75,11 @@ impl HybridClock {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
-    quickcheck! {
+    properties! {
         fn local_events_are_ordered_whatever_the_wall_clock_does(walls: alloc::vec::Vec<u32>) -> bool {
             let mut clock = HybridClock::default();
             let stamps: alloc::vec::Vec<_> = walls.iter().map(|w| clock.tick(u64::from(*w))).collect();

@@ -123,11 +123,11 @@ mod tests {
     use alloc::string::ToString;
     use alloc::vec::Vec;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
-    quickcheck! {
+    properties! {
         fn a_token_comes_back_from_its_text(dots: Vec<(u64, u64)>) -> bool {
             let dots = dots.into_iter().map(|(replica, seq)| {
                 Dot::new(ReplicaId::from_u128(u128::from(replica) << 60), seq.max(1))

@@ -125,7 +125,7 @@ impl FromIterator<(ReplicaId, u64)> for VersionVector {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -133,7 +133,7 @@ mod tests {
         counts.iter().zip(1..).map(|(n, r)| (ReplicaId::from_u128(r), u64::from(n % 4))).collect()
     }
 
-    quickcheck! {
+    properties! {
         fn merge_is_the_least_upper_bound(a: (u8, u8, u8), b: (u8, u8, u8)) -> bool {
             let (a, b) = (vector(&[a.0, a.1, a.2]), vector(&[b.0, b.1, b.2]));
             let (mut ab, mut ba) = (a.clone(), b.clone());

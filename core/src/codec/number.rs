@@ -62,12 +62,12 @@ pub(crate) const fn apart(from: u64, difference: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::codec;
 
-    quickcheck! {
+    properties! {
         fn numbers_are_postcards(number: u64, byte: u8, at: usize) -> bool {
             let mut bytes = Vec::new();
             push(&mut bytes, number);

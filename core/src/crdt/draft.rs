@@ -101,7 +101,7 @@ mod tests {
     use alloc::vec::Vec;
     use core::ops::ControlFlow;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::row::{Kind, Rows};
@@ -126,7 +126,7 @@ mod tests {
         out
     }
 
-    quickcheck! {
+    properties! {
         fn a_draft_shows_what_its_commit_will(old: Vec<(u8, u8)>, new: Vec<(u8, Option<u8>)>, from: u8, stop: u8) -> bool {
             let object = |path| Object::new(Kind(9), path).unwrap();
             let mut rows = Rows::new();

@@ -245,7 +245,8 @@ fn take_signed(bytes: &mut &[u8]) -> Option<i64> {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::{TestResult, quickcheck};
+    use quickcheck::TestResult;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -257,7 +258,7 @@ mod tests {
         (1..).step_by(97)
     }
 
-    quickcheck! {
+    properties! {
         fn numbers_sort_as_their_bytes_and_come_back(one: i64, other: i64, shift: u8) -> bool {
             let (one, other) = (one >> (shift % 64), other >> (shift % 61));
             let signed = |number: i64| { let mut bytes = Vec::new(); push_signed(number, &mut bytes); bytes };

@@ -62,11 +62,11 @@ impl SigningKey {
 mod tests {
     use alloc::vec::Vec;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
-    quickcheck! {
+    properties! {
         fn it_signs_as_ed25519_zebra_does(seed: u128, message: Vec<u8>) -> bool {
             let seed = crate::id::hash(b"a seed", &[&seed.to_le_bytes()]);
             let (small, large) = (SigningKey::from(seed), ed25519_zebra::SigningKey::from(seed));

@@ -129,13 +129,13 @@ impl Arbitrary for Payload {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::codec::{decode, encode};
     use crate::row::Entry;
 
-    quickcheck! {
+    properties! {
         fn everything_decodes_to_what_was_encoded(
             vector: VersionVector, dots: DotRuns, key: RowKey, payload: Payload, dot: Dot, timestamp: Timestamp
         ) -> bool {

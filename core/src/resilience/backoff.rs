@@ -39,7 +39,7 @@ impl Backoff {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -47,7 +47,7 @@ mod tests {
         Duration::from_millis(u64::from(ms))
     }
 
-    quickcheck! {
+    properties! {
         fn a_pause_is_within_its_bounds(first: u32, longest: u32, failures: u32, draw: u64) -> bool {
             let (first, longest) = (millis(first), millis(longest));
             let pause = Backoff::new(first, longest).pause(failures, draw);

@@ -137,7 +137,7 @@ impl Breaker {
 mod tests {
     use alloc::vec::Vec;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -209,7 +209,7 @@ mod tests {
         assert!((0..100).all(|_| breaker.begin(2 * PAUSE).is_ok()), "closed");
     }
 
-    quickcheck! {
+    properties! {
         /// Whatever happens: it never refuses for longer than its pause, and a service that is well again is called again.
         fn it_always_comes_back(steps: Vec<(u8, Option<bool>)>) -> bool {
             let (mut breaker, mut now) = (Breaker::default(), Duration::ZERO);

@@ -61,7 +61,7 @@ impl Bucket {
 mod tests {
     use alloc::vec::Vec;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -93,7 +93,7 @@ mod tests {
         assert!(bucket.charge(start, u32::MAX) > start * 1000, "and nothing overflows");
     }
 
-    quickcheck! {
+    properties! {
         fn no_stretch_of_time_sees_more_than_it_holds_and_gets(holds: u8, steps: Vec<(u8, u8)>) -> bool {
             let (holds, every) = (u32::from(holds % 16), Duration::from_millis(100));
             let (mut bucket, mut now) = (Bucket::new(holds, every), Duration::ZERO);

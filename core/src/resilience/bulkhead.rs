@@ -58,7 +58,7 @@ impl<K: Ord> Bulkhead<K> {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(others.filter(|who| workers.enter(who)).count(), 6, "eight are all");
     }
 
-    quickcheck! {
+    properties! {
         fn the_bounds_hold_and_everything_comes_back(all: u8, each: u8, steps: Vec<(u8, bool)>) -> bool {
             let (all, each) = (usize::from(all % 16), usize::from(each % 4));
             let (mut bulkhead, mut held) = (Bulkhead::new(all, each), Vec::<u8>::new());

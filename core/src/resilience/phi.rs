@@ -144,7 +144,7 @@ fn millis(duration: Duration) -> f64 {
 mod tests {
     use alloc::vec::Vec;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -190,7 +190,7 @@ mod tests {
         assert!(never.suspect_at() >= never.last_heard());
     }
 
-    quickcheck! {
+    properties! {
         /// Whatever the gaps were: suspicion only grows with the silence, from next to nothing to certainty, and `suspect_at` says
         /// when it is enough.
         fn suspicion_grows_with_silence(gaps: Vec<u16>, silences: Vec<u32>) -> bool {

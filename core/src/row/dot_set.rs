@@ -107,13 +107,13 @@ mod tests {
     use alloc::collections::BTreeSet;
     use alloc::vec::Vec;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
     const REPLICA: ReplicaId = ReplicaId::from_u128(1);
 
-    quickcheck! {
+    properties! {
         /// Gaps and lengths on both sides of what is long.
         fn it_is_the_set_of_its_dots(parts: Vec<(u8, u16)>, known: u16) -> bool {
             let (mut set, mut dots, mut next) = (DotSet::default(), BTreeSet::new(), 1);

@@ -74,7 +74,7 @@ pub(crate) fn show_lasting<T>(
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::clock::Timestamp;
@@ -86,7 +86,7 @@ mod tests {
         Entry::new(key, Dot::new(ReplicaId::from_u128(1), seq), Timestamp(seq), payload)
     }
 
-    quickcheck! {
+    properties! {
         fn a_payload_keeps_what_it_holds_until_the_time_that_was_said_last(bytes: Vec<u8>, first: u64, then: u64) -> bool {
             let held = Payload::new(bytes).unwrap();
             let key = Object::new(Kind::LWW_MAP, "a").unwrap().row(b"x").unwrap();

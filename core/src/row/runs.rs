@@ -206,12 +206,12 @@ impl<'de> Deserialize<'de> for DotRuns {
 mod tests {
     use alloc::collections::BTreeSet;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::codec::{decode, encode};
 
-    quickcheck! {
+    properties! {
         fn runs_are_the_set_and_round_trip(seqs: Vec<u8>) -> bool {
             let runs: Runs = seqs.iter().map(|seq| u64::from(*seq)).collect();
             let set: BTreeSet<u64> = seqs.iter().map(|seq| u64::from(*seq)).collect();

@@ -120,7 +120,7 @@ pub(crate) fn take_array<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], Co
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::clock::Timestamp;
@@ -136,7 +136,7 @@ mod tests {
         entries.into_iter().map(entry).collect()
     }
 
-    quickcheck! {
+    properties! {
         fn a_row_is_what_postcard_makes_of_it(entries: Vec<(u8, u64, u64, Vec<u8>)>) -> bool {
             let row = row(entries);
             let mut bytes = Vec::new();

@@ -401,7 +401,7 @@ impl<S: Store> Space<S> {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::codec::{self, BoundedBytes};
@@ -413,7 +413,7 @@ mod tests {
         codec::encode::<Posted>(&(Chain([1; 32]), signature, BoundedBytes::new(delta.to_vec()).unwrap()))
     }
 
-    quickcheck! {
+    properties! {
         fn a_stored_delta_is_what_postcard_makes_of_it(signed: bool, delta: Vec<u8>) -> bool {
             let bytes = posted(signed, &delta);
             let stored = Stored::decode(&bytes).unwrap();

@@ -76,12 +76,12 @@ fn bitmap(offsets: impl DoubleEndedIterator<Item = u64> + Clone) -> Option<LiveS
 mod tests {
     use alloc::collections::BTreeSet;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
     use crate::codec::{decode, encode};
 
-    quickcheck! {
+    properties! {
         fn a_set_is_read_back(seqs: BTreeSet<u16>, first: u32) -> bool {
             let first = u64::from(first);
             let seqs: Vec<u64> = seqs.into_iter().take(256).map(|seq| first + u64::from(seq)).collect();

@@ -129,7 +129,7 @@ const fn nibble(bits: u64) -> u8 {
 mod tests {
     use alloc::collections::BTreeSet;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -141,7 +141,7 @@ mod tests {
         ReplicaNode { replica: ReplicaId::from_u128(replica), seq, chain: Chain([1; 32]), live: [2; 32] }
     }
 
-    quickcheck! {
+    properties! {
         fn different_sets_have_different_roots(a: BTreeSet<u16>, b: BTreeSet<u16>) -> bool {
             let seq = u64::from(u16::MAX);
             (live_root(seq, &dots(&a)) == live_root(seq, &dots(&b))) == (a == b)

@@ -182,7 +182,7 @@ mod tests {
     use alloc::vec;
     use core::cmp::Ordering;
 
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -246,7 +246,7 @@ mod tests {
         assert_eq!(encode_order([&Value::Int(2)]), encode_order([&Value::Float(2.0)]));
     }
 
-    quickcheck! {
+    properties! {
         fn bytes_sort_as_the_values_do(a: Vec<Value>, b: Vec<Value>) -> bool {
             let [a, b] = [a, b].map(|list| list.into_iter().filter(scalar).collect::<Vec<_>>());
             let most = a.len().min(b.len());

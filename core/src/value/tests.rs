@@ -4,7 +4,8 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 use alloc::{format, vec};
 
-use quickcheck::{Arbitrary, Gen, QuickCheck, TestResult};
+use quickcheck::{Arbitrary, Gen, TestResult};
+use rejoin_testkit::check_property;
 use serde::Serialize;
 
 use crate::error::CodecError;
@@ -95,7 +96,7 @@ fn every_way_out_leads_back() {
             && element
                 .map_or_else(|e| e == ValueError::ElementTooLong, |e| decode_element(&e).unwrap() == value)
     }
-    QuickCheck::new().tests(3000).quickcheck(law as fn(Value) -> bool);
+    check_property(3000, law as fn(Value) -> bool);
 }
 
 /// Without its feature `float_roundtrip` serde_json may miss the last digit; keep to floats with few digits.
@@ -131,9 +132,9 @@ fn random_bytes_decode_canonically_or_not_at_all() {
             only_canonical(&bytes) && only_canonical(&bytes[..at])
         })
     }
-    QuickCheck::new().tests(20_000).quickcheck(raw as fn(Vec<u8>) -> bool);
-    QuickCheck::new().tests(20_000).quickcheck(likely as fn(Vec<u8>) -> bool);
-    QuickCheck::new().tests(5000).quickcheck(flipped as fn(Value, usize, u8) -> bool);
+    check_property(20_000, raw as fn(Vec<u8>) -> bool);
+    check_property(20_000, likely as fn(Vec<u8>) -> bool);
+    check_property(5000, flipped as fn(Value, usize, u8) -> bool);
 }
 
 #[test]
@@ -154,7 +155,7 @@ fn elements_sort_like_their_values() {
             assert!(expected.is_none_or(|expected| expected == x.cmp(&y)));
         }
     }
-    QuickCheck::new().tests(5000).quickcheck(law as fn(Value, Value) -> TestResult);
+    check_property(5000, law as fn(Value, Value) -> TestResult);
     same_kind::<bool>(Value::Bool);
     same_kind::<i64>(Value::Int);
     same_kind::<i64>(Value::Time);

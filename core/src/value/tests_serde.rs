@@ -12,7 +12,7 @@ use alloc::vec::Vec;
 use core::fmt::Debug;
 use std::collections::HashMap;
 
-use quickcheck::QuickCheck;
+use rejoin_testkit::check_property;
 use serde::de::{DeserializeOwned, IgnoredAny, Visitor};
 use serde::{Deserialize, Serialize};
 
@@ -251,7 +251,7 @@ fn flatten_and_untagged_keep_every_kind() {
             && from_value::<Any>(to_value(&wrapped).unwrap()).unwrap() == wrapped
             && from_value::<Any>(to_value(&place).unwrap()).unwrap() == Any::Place(place)
     }
-    QuickCheck::new().tests(500).quickcheck(law as fn(BTreeMap<String, Value>, Value) -> bool);
+    check_property(500, law as fn(BTreeMap<String, Value>, Value) -> bool);
     round(Any::Number(3), 3.into());
     round(Any::Text("x".into()), "x".into());
     round(Any::Blob(Blob(vec![1])), Value::Bytes(vec![1]));

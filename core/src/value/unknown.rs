@@ -147,7 +147,7 @@ mod tests {
     use alloc::collections::BTreeSet;
     use alloc::string::{String, ToString};
 
-    use quickcheck::QuickCheck;
+    use rejoin_testkit::check_property;
     use serde::Deserialize;
 
     use super::*;
@@ -273,6 +273,6 @@ mod tests {
     #[test]
     fn data_of_no_type_is_written_as_it_is() {
         let write = |old: Value, new: Value| keep_unknown::<Value>(&old, new.clone()) == new;
-        QuickCheck::new().quickcheck(write as fn(Value, Value) -> bool);
+        check_property(100, write as fn(Value, Value) -> bool);
     }
 }

@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 use rejoin_core::engine::{Config, Push};
 use rejoin_core::row::WriteRows;
 use rejoin_core::store::MemoryStore;
+use rejoin_testkit::sample_or;
 
 use crate::hosts::{Host, Hosts, LARGE_LOG, Shown, config, payload, row};
 
@@ -207,10 +208,13 @@ fn puts(history: &[Step]) -> Set {
 
 fn meet_all(log_bytes: u64) {
     let all = histories(TRANSACTIONS);
-    let each: Vec<[u64; 2]> = all.iter().map(|history| meet(history, log_bytes)).collect();
+    let all_pairs: usize = all.iter().map(|history| cuts(history).count().pow(2)).sum();
+    assert_eq!((all.len(), all_pairs as u64), (HISTORIES, PAIRS));
+    let each: Vec<[u64; 2]> =
+        all.iter().step_by(sample_or(29, 1)).map(|history| meet(history, log_bytes)).collect();
     let [pairs, interruptions] = [0, 1].map(|what| each.iter().map(|counts| counts[what]).sum::<u64>());
-    println!("{} histories, {pairs} pairs of cuts, {interruptions} interruptions", all.len());
-    assert_eq!((all.len(), pairs), (HISTORIES, PAIRS));
+    println!("{} histories, {pairs} pairs of cuts, {interruptions} interruptions", each.len());
+    assert!(pairs >= sample_or(PAIRS / 40, PAIRS));
     assert!(interruptions >= 2 * pairs);
 }
 

@@ -7,5 +7,6 @@ mod held;
 mod histories;
 mod hosts;
 mod lost;
+mod random;
 mod stuck;
 mod subsets;

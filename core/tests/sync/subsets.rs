@@ -14,6 +14,7 @@ use rejoin_core::engine::{Config, Push};
 use rejoin_core::row::WriteRows;
 use rejoin_core::store::MemoryStore;
 use rejoin_core::{Dot, ReplicaId};
+use rejoin_testkit::sample_or;
 
 use crate::hosts::{Host, Hosts, LARGE_LOG, Shown, config, row};
 
@@ -77,9 +78,10 @@ impl Universe {
         (Hosts::new(sides.map(open).into()), sides)
     }
 
+    /// Every pair, or every 23rd in the sample. That step shares no factor with a number of states, so it favours none.
     fn pairs(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
         let count = self.sides[1].len();
-        (0..self.sides[0].len()).flat_map(move |a| (0..count).map(move |b| (a, b)))
+        (0..self.sides[0].len()).flat_map(move |a| (0..count).map(move |b| (a, b))).step_by(sample_or(23, 1))
     }
 }
 
@@ -272,14 +274,14 @@ const PAIRS_OF_FIVE: usize = 63 * 63 + 105 * 105 + 147 * 147;
 fn every_pair_of_subsets_of_five_puts_meets_by_bulk() {
     let pairs: usize = FIVE.iter().map(|puts| meet_all(puts, 0)).sum();
     println!("{pairs} pairs");
-    assert_eq!(pairs, PAIRS_OF_FIVE);
+    assert_eq!(pairs, sample_or(1593, PAIRS_OF_FIVE));
 }
 
 #[test]
 fn every_pair_of_subsets_of_five_puts_meets_by_replay() {
     let pairs: usize = FIVE.iter().map(|puts| meet_all(puts, LARGE_LOG)).sum();
     println!("{pairs} pairs");
-    assert_eq!(pairs, PAIRS_OF_FIVE);
+    assert_eq!(pairs, sample_or(1593, PAIRS_OF_FIVE));
 }
 
 /// Three puts by one, two and three writers: 15, 21 and 27 states of a side.
@@ -290,8 +292,8 @@ fn interrupt_three(log_bytes: u64) -> [u64; 3] {
     let each = THREE.map(|puts| interrupt_all(puts, log_bytes));
     let sums = [0, 1, 2].map(|what| each.iter().map(|counts| counts[what]).sum());
     println!("{} pairs, {} interruptions, {} staged entries used again", sums[0], sums[1], sums[2]);
-    assert_eq!(sums[0], PAIRS_OF_THREE);
-    assert!(sums[1] >= 3 * PAIRS_OF_THREE, "no session has fewer than two frames");
+    assert_eq!(sums[0], sample_or(62, PAIRS_OF_THREE));
+    assert!(sums[1] >= 3 * sums[0], "no session has fewer than two frames");
     sums
 }
 

@@ -310,8 +310,8 @@ fn index(position: u64) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
     use redb::backends::InMemoryBackend;
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -344,7 +344,7 @@ mod tests {
         bytes
     }
 
-    quickcheck! {
+    properties! {
         fn a_shut_gate_shows_what_it_holds_back_and_then_lets_it_through(
             before: Vec<(bool, u16, u8)>, after: Vec<(bool, u16, u8)>
         ) -> bool {

@@ -130,3 +130,14 @@ fn gossip(keys: &Keypair) -> Result<gossipsub::Behaviour, Failure> {
     const { assert!(GOSSIP_BYTES * 2 < TRANSMIT_BYTES) };
     Ok(gossipsub::Behaviour::new(MessageAuthenticity::Signed(keys.clone()), config)?)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Under another topic, gossip would silently miss released devices.
+    #[test]
+    fn the_topic_is_that_of_released_devices() {
+        assert_eq!(topic(&SpaceId([7; 32])).to_string(), "rejoin/1/e2bfe79d7234030fdcfbb0e3048013c3");
+    }
+}

@@ -10,7 +10,7 @@ use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use crate::hostile::random;
-use crate::support::{Node, PATIENCE, PROCESS, Setup, in_sync, online};
+use crate::support::{Node, PATIENCE, Setup, in_sync, online};
 
 /// What a node has said and nobody has heard.
 #[derive(Clone, Default)]
@@ -87,7 +87,6 @@ fn are_in_sync(nodes: [&Node; 2]) -> bool {
 /// Found by reading: the stream of a peer that was gone was dropped with what had come on it and waited for its turn.
 #[tokio::test]
 async fn the_last_words_of_a_peer_are_heard() {
-    let _shared = PROCESS.read().await;
     let text: String = random(10_000).into_iter().map(|byte| char::from(b' ' + byte % 95)).collect();
     // Which of the two is looked at first is drawn each time.
     for _ in 0..10 {
@@ -112,7 +111,6 @@ async fn the_last_words_of_a_peer_are_heard() {
 /// Found by reading: the end of the one that was spare stayed the reason why the two did not sync, while they did.
 #[tokio::test]
 async fn the_end_of_one_of_two_streams_parts_nobody() {
-    let _shared = PROCESS.read().await;
     let (near, far) = (Side::new(), Side::new());
     let (ada, bo) = (near.open(), far.open());
     near.bridge.here(far.keys.peer(), true);
@@ -130,7 +128,6 @@ async fn the_end_of_one_of_two_streams_parts_nobody() {
 /// was told that the peer did not hold the space.
 #[tokio::test]
 async fn a_sync_by_hand_is_tried_again_when_the_stream_ends_without_a_word() {
-    let _shared = PROCESS.read().await;
     let (near, far) = (Side::new(), Side::new());
     let ada = near.open();
     far.bridge.here(near.keys.peer(), false);

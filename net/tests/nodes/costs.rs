@@ -14,7 +14,7 @@ use rejoin_net::keys::Keys;
 use rejoin_net::replica::{DelayReason, Disk, Status};
 
 use crate::hostile::{Attacker, Words, random};
-use crate::support::{Node, PROCESS, SPACE, Setup, equal};
+use crate::support::{Node, SPACE, Setup, equal};
 
 fn waits(why: DelayReason) -> impl Fn(&Status) -> bool {
     move |status| status.peers.iter().any(|peer| peer.delay.is_some_and(|delay| delay.why == why))
@@ -22,7 +22,6 @@ fn waits(why: DelayReason) -> impl Fn(&Status) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn who_asks_again_and_again_waits_and_nobody_else_does() {
-    let _alone = PROCESS.write().await;
     let mut setup = Setup::new();
     setup.allowance.work = Bucket::new(1_000, Duration::from_millis(1));
     let victim = setup.start().await;
@@ -52,7 +51,6 @@ async fn who_asks_again_and_again_waits_and_nobody_else_does() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_under_ever_new_ids_waits_and_the_others_do_not() {
-    let _together = PROCESS.read().await;
     let [own, restless, calm] = [(); 3].map(|()| Keys::random().expect("random bytes"));
     let genesis = Genesis::closed(own.device().device(), [7; 32]);
     let mut members = Members::begin(genesis, "victim", &own.device()).expect("an owner may begin");
@@ -85,7 +83,6 @@ async fn a_member_under_ever_new_ids_waits_and_the_others_do_not() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_that_has_more_than_it_may_is_heard_slowly_and_the_others_are_not() {
-    let _together = PROCESS.read().await;
     let [own, greedy, calm] = [(); 3].map(|()| Keys::random().expect("random bytes"));
     let genesis = Genesis::closed(own.device().device(), [7; 32]);
     let mut members = Members::begin(genesis, "victim", &own.device()).expect("an owner may begin");
@@ -129,7 +126,6 @@ async fn with_disk(free: u64) -> (Node, Arc<AtomicU64>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn others_do_not_fill_the_last_of_the_disk() {
-    let _together = PROCESS.read().await;
     let (small, free) = with_disk(u64::MAX).await;
     let other = Setup::new().peer(small.address()).start().await;
     other.add(1);
@@ -154,7 +150,6 @@ async fn others_do_not_fill_the_last_of_the_disk() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_written_on_a_full_disk_leaves_it() {
     const ROWS: u64 = 200;
-    let _together = PROCESS.read().await;
     let (small, free) = with_disk(1_000_000).await;
     let other = Setup::new().peer(small.address()).start().await;
     other.add(1);
@@ -179,7 +174,6 @@ async fn what_is_written_on_a_full_disk_leaves_it() {
 /// Found by reading: gossip filled the part of the disk that streams leave to its device.
 #[tokio::test(flavor = "multi_thread")]
 async fn gossip_does_not_fill_the_last_of_the_disk_either() {
-    let _together = PROCESS.read().await;
     let (small, free) = with_disk(u64::MAX).await;
     let mut setup = Setup::new().peer(small.address());
     setup.config.push = Push::Gossip;

@@ -1,14 +1,15 @@
 //! Many rows from one node to another, over the loopback interface, from the log and in bulk. Prints what it took.
 //!
-//! Full size: `REJOIN_ROWS=100000 cargo test --release -p rejoin-net --features faults --test nodes full_size -- --nocapture`
+//! Full size: `REJOIN_ROWS=100000 cargo test --release -p rejoin-net --test nodes full_size -- --nocapture`
 
 use std::time::Duration;
 
-use crate::support::{Node, PROCESS, Setup, in_sync};
+use crate::support::{Node, Setup, in_sync};
 use rejoin_core::crdt::LwwMapView;
 use rejoin_core::engine::WriteError;
 use rejoin_net::replica::{Committer, News, Storage};
 use rejoin_net::store::{OpenOptions, RedbStore};
+use rejoin_testkit::setting;
 use tempfile::TempDir;
 use tokio::time::{Instant, timeout};
 
@@ -16,10 +17,6 @@ use tokio::time::{Instant, timeout};
 const ROWS: u64 = 4000;
 const ROWS_PER_WRITE: u64 = 1000;
 const MOST: Duration = Duration::from_secs(300);
-
-fn rows() -> u64 {
-    std::env::var("REJOIN_ROWS").ok().and_then(|rows| rows.parse().ok()).unwrap_or(ROWS)
-}
 
 async fn node(folder: Option<&TempDir>, log_bytes: u64, peer: Option<&Node>) -> Node {
     let mut setup = Setup::new();
@@ -40,7 +37,7 @@ async fn measure(name: &str, folder: Option<&TempDir>, log_bytes: u64) {
     let map = LwwMapView::at("m").expect("a path");
     let begun = Instant::now();
     let mut last = None;
-    let rows = rows();
+    let rows = setting("REJOIN_ROWS", ROWS);
     for first in (0..rows).step_by(usize::try_from(ROWS_PER_WRITE).expect("small")) {
         let written = ada.replica.write(|tx| -> Result<(), WriteError> {
             (first..first + ROWS_PER_WRITE)
@@ -95,7 +92,6 @@ async fn measure(name: &str, folder: Option<&TempDir>, log_bytes: u64) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_rows_arrive_from_the_log_and_in_bulk() {
-    let _alone = PROCESS.write().await;
     let folder = || tempfile::tempdir().expect("a folder");
     let log = 1 << 30;
     measure("in memory, from the log", None, log).await;

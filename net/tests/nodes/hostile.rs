@@ -8,7 +8,7 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::support::{Node, PATIENCE, PROCESS, SPACE, Setup, equal, in_sync, online};
+use crate::support::{Node, PATIENCE, SPACE, Setup, equal, in_sync, online};
 use futures::io::{AsyncReadExt, AsyncWriteExt};
 use futures::{FutureExt, StreamExt};
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
@@ -22,6 +22,7 @@ use rejoin_core::members::gate::{self, Gate, Here, Refusal};
 use rejoin_core::members::{Members, Role as MemberRole};
 use rejoin_core::store::MemoryStore;
 use rejoin_net::keys::{self, Keys};
+use rejoin_testkit::passed_in_child;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -273,7 +274,9 @@ impl Words {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_in_place_of_a_greeting() {
-    let _alone = PROCESS.write().await;
+    if passed_in_child() {
+        return;
+    }
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
     for length in (0..64).map(|round| 1 + round * 997) {
@@ -296,7 +299,9 @@ async fn garbage_in_place_of_a_greeting() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn garbage_after_a_greeting() {
-    let _alone = PROCESS.write().await;
+    if passed_in_child() {
+        return;
+    }
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
     let noise = frame(&random(1000));
@@ -316,7 +321,9 @@ async fn garbage_after_a_greeting() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn frames_that_never_end_and_streams_that_never_begin() {
-    let _alone = PROCESS.write().await;
+    if passed_in_child() {
+        return;
+    }
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
     for bytes in [Words::about(SPACE).hello(), Vec::new()] {
@@ -338,7 +345,9 @@ async fn frames_that_never_end_and_streams_that_never_begin() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_peer_that_reads_nothing() {
-    let _alone = PROCESS.write().await;
+    if passed_in_child() {
+        return;
+    }
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
     let mut held = Vec::new();
@@ -371,7 +380,9 @@ fn varint(count: u8) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_conversation_said_again() {
-    let _alone = PROCESS.write().await;
+    if passed_in_child() {
+        return;
+    }
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
     // An honest conversation first: everything that the victim holds is fetched, and what was said is kept.
@@ -400,7 +411,9 @@ async fn a_conversation_said_again() {
 /// Somebody who was removed, or has only heard of the space, knows its name and how members greet.
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_at_a_closed_space() {
-    let _alone = PROCESS.write().await;
+    if passed_in_child() {
+        return;
+    }
     let mut victim = Victim::closed().await;
     let mut attacker = Attacker::connect(&victim).await;
     let (_, members) = victim.member.clone().expect("it is closed");
@@ -453,7 +466,6 @@ async fn strangers_at_a_closed_space() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn strangers_leave_room_for_whoever_was_there_before() {
-    let _together = PROCESS.read().await;
     let mut setup = Setup::new();
     setup.settings.inbound = 2;
     let victim = setup.start().await;
@@ -495,7 +507,9 @@ async fn read_frame(stream: &mut Stream) -> Vec<u8> {
 async fn clients_that_do_not_speak_libp2p() {
     use tokio::io::AsyncWriteExt;
 
-    let _alone = PROCESS.write().await;
+    if passed_in_child() {
+        return;
+    }
     let mut victim = Victim::start().await;
     let port = victim.node.address().to_string().rsplit('/').next().and_then(|port| port.parse().ok());
     let port: u16 = port.expect("a port");

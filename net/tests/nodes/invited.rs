@@ -11,12 +11,11 @@ use rejoin_net::replica::{Committer, Storage};
 use rejoin_net::store::{OpenOptions, RedbStore};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{PATIENCE, PROCESS, Setup, equal};
+use crate::support::{PATIENCE, Setup, equal};
 
 /// Found by reading: the loop of the space stood still until the disk had taken the records of its members.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_space_goes_on_while_it_lets_somebody_in() {
-    let _shared = PROCESS.read().await;
     let [owner, guest] = [(); 2].map(|()| Keys::random().expect("random bytes"));
     let genesis = Genesis::closed(owner.device().device(), [7; 32]);
     let mut members = Members::begin(genesis, "owner", &owner.device()).expect("an owner may begin");

@@ -8,7 +8,7 @@ use rejoin_net::keys::Keys;
 use rejoin_net::network::bridge::{Bridge, Carry};
 use tokio::time::{Instant, sleep};
 
-use crate::support::{Node, PATIENCE, PROCESS, Setup};
+use crate::support::{Node, PATIENCE, Setup};
 
 /// Leads to another node, which calls whoever is at this end as this end calls it.
 #[derive(Clone, Default)]
@@ -31,7 +31,6 @@ fn node(line: &Line) -> (Node, Bridge) {
 /// Found by reading: what a peer held was noted once more when its stream was closed, after the peer was forgotten.
 #[tokio::test]
 async fn peers_that_are_gone_are_forgotten_when_there_are_many() {
-    let _shared = PROCESS.read().await;
     let (to_bo, to_ada) = (Line::default(), Line::default());
     let ((ada, near), (bo, far)) = (node(&to_bo), node(&to_ada));
     to_bo.0.set(far.clone()).expect("once");

@@ -6,7 +6,7 @@ use rejoin_net::keys::Keys;
 use rejoin_net::network::{Network, Settings};
 use tokio::time::timeout;
 
-use crate::support::{Node, PATIENCE, PROCESS, Setup, equal};
+use crate::support::{Node, PATIENCE, Setup, equal};
 
 /// A node without a space that listens on so many addresses.
 async fn relay(addresses: usize, announce: Vec<Multiaddr>) -> Network {
@@ -50,7 +50,6 @@ fn is_circuit(address: &Multiaddr) -> bool {
 /// behind it.
 #[tokio::test(flavor = "multi_thread")]
 async fn whoever_is_connected_to_a_relay_reaches_the_others_behind_it() {
-    let _shared = PROCESS.read().await;
     let relay = relay(1, Vec::new()).await;
     let (ada, bo, cy) = (behind(&relay).await, behind(&relay).await, behind(&relay).await);
     ada.add(1);
@@ -71,7 +70,6 @@ async fn whoever_is_connected_to_a_relay_reaches_the_others_behind_it() {
 /// Found by reading: a relay that listened on twenty addresses told nobody of the one that it was to announce.
 #[tokio::test(flavor = "multi_thread")]
 async fn what_a_relay_announces_is_told_however_much_it_listens_on() {
-    let _shared = PROCESS.read().await;
     let outside: Multiaddr = "/dns4/relay.example.org/tcp/443/tls/ws".parse().expect("an address");
     let relay = relay(25, vec![outside]).await;
     let page = behind(&relay).await;

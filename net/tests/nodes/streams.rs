@@ -6,7 +6,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use crate::hostile::random;
-use crate::support::{Node, PATIENCE, PROCESS, Setup, equal, in_sync, online};
+use crate::support::{Node, PATIENCE, Setup, equal, in_sync, online};
 use futures::poll;
 use rejoin_core::crdt::PnCounterView;
 use rejoin_core::engine::WriteError;
@@ -84,7 +84,6 @@ async fn forward(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_that_dies_without_a_word_is_noticed_and_made_again() {
-    let _shared = PROCESS.read().await;
     let ada = Setup::new().start().await;
     let road = Forwarder::to(&ada.address()).await;
     let bo = Setup::new().peer(road.address.clone()).start().await;
@@ -117,7 +116,6 @@ async fn a_connection_that_dies_without_a_word_is_noticed_and_made_again() {
 /// connection for ever, and a row of 250 KB never got through.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_line_that_is_busy_is_not_taken_for_dead() {
-    let _shared = PROCESS.read().await;
     let ada = Setup::new().start().await;
     let text: String = random(250_000).into_iter().map(|byte| char::from(b' ' + byte % 95)).collect();
     ada.put("picture", &text);
@@ -176,7 +174,6 @@ impl Gate {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receipt_means_that_the_disk_of_the_other_has_it() {
-    let _shared = PROCESS.read().await;
     let (gate, slow) = Gate::node().await;
     let ada = Setup::new().peer(slow.address()).start().await;
     ada.add(1);
@@ -209,7 +206,6 @@ async fn a_receipt_means_that_the_disk_of_the_other_has_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_receipt_that_came_before_anybody_asked_counts() {
-    let _shared = PROCESS.read().await;
     // No hello repeats what a receipt has said.
     let quiet = |mut setup: Setup| {
         setup.config.anti_entropy_ms = 3_600_000;
@@ -231,7 +227,6 @@ async fn a_receipt_that_came_before_anybody_asked_counts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_that_dial_each_other_end_up_with_one_stream() {
-    let _shared = PROCESS.read().await;
     for _ in 0..3 {
         let (ada, bo) = (Setup::new().start().await, Setup::new().start().await);
         ada.network.keep(bo.address());
@@ -265,7 +260,6 @@ async fn two_that_dial_each_other_end_up_with_one_stream() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn syncs_by_hand_do_not_use_up_the_connections() {
-    let _shared = PROCESS.read().await;
     let (ada, bo) = (Setup::new().start().await, Setup::new().start().await);
     bo.add(1);
     for _ in 0..10 {
@@ -280,7 +274,6 @@ async fn syncs_by_hand_do_not_use_up_the_connections() {
 /// Found by reading: each of them ended the streams of all others, who were told that the peer had done it.
 #[tokio::test(flavor = "multi_thread")]
 async fn syncs_by_hand_leave_each_other_alone() {
-    let _shared = PROCESS.read().await;
     let (ada, bo) = (Setup::new().start().await, Setup::new().start().await);
     ada.network.dial(bo.address()).await.expect("it listens");
     bo.until("it hears of the connection", |status| online(status) == 1).await;
@@ -302,7 +295,6 @@ async fn syncs_by_hand_leave_each_other_alone() {
 /// Found by reading: a connection that was one too many was closed without a word to whoever had dialled it, who waited for ever.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dial_to_a_friend_is_answered_however_many_connections_there_are() {
-    let _shared = PROCESS.read().await;
     let mut setup = Setup::new();
     setup.settings.listen = vec![setup.settings.listen[0].clone(); 8];
     let bo = setup.start().await;
@@ -360,7 +352,6 @@ fn add_to_keep(node: &Node) -> rejoin_net::replica::Written {
 /// On one thread, so that it is the loop that decides who comes first.
 #[tokio::test]
 async fn whoever_waited_for_a_commit_writes_into_the_next() {
-    let _shared = PROCESS.read().await;
     let (gate, node) = Gate::node().await;
     let mut shared = 0;
     for _ in 0..20 {
@@ -386,7 +377,6 @@ async fn whoever_waited_for_a_commit_writes_into_the_next() {
 /// Found by reading: it waited for the commit after that, which nobody had a reason to make.
 #[tokio::test]
 async fn whoever_asks_for_what_is_being_saved_hears_when_it_is() {
-    let _shared = PROCESS.read().await;
     let (gate, node) = Gate::node().await;
     node.replica.settled().await.expect("the disk works");
     let before = gate.commits.load(Ordering::Relaxed);
@@ -407,7 +397,6 @@ async fn whoever_asks_for_what_is_being_saved_hears_when_it_is() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_change_is_not_taken_for_the_next_one() {
-    let _shared = PROCESS.read().await;
     let disk = Disk::default();
     let node = disk.node().await;
     // Else the commit that fails may be one of before.
@@ -430,7 +419,6 @@ async fn a_lost_change_is_not_taken_for_the_next_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nobody_waits_in_vain_for_a_loop_that_died() {
-    let _shared = PROCESS.read().await;
     let disk = Disk::default();
     let node = disk.node().await;
     disk.dies.store(true, Ordering::SeqCst);
@@ -445,7 +433,6 @@ async fn nobody_waits_in_vain_for_a_loop_that_died() {
 /// Found by reading: the end was told once, and whoever listened after it waited for ever.
 #[tokio::test]
 async fn whoever_listens_after_the_end_hears_of_it() {
-    let _shared = PROCESS.read().await;
     let node = Setup::new().start().await;
     node.replica.close().await;
     let mut news = node.replica.news();
@@ -458,7 +445,6 @@ async fn whoever_listens_after_the_end_hears_of_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_space_that_nobody_holds_lets_go_of_its_file() {
-    let _shared = PROCESS.read().await;
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("space.redb");
     let mut setup = Setup::new();
@@ -481,7 +467,6 @@ async fn a_space_that_nobody_holds_lets_go_of_its_file() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn one_thread_and_no_second_hello_are_enough() {
-    let _shared = PROCESS.read().await;
     let mut setup = Setup::new();
     setup.config.anti_entropy_ms = u64::MAX;
     let ada = setup.start().await;
@@ -503,7 +488,6 @@ async fn one_thread_and_no_second_hello_are_enough() {
 #[tokio::test]
 #[should_panic(expected = "may not call its space again")]
 async fn a_transaction_that_calls_its_own_space_is_told_so() {
-    let _shared = PROCESS.read().await;
     let node = Setup::new().start().await;
     let _ = node.replica.write(|_| -> Result<i64, WriteError> { Ok(node.counter()) });
 }

@@ -14,11 +14,8 @@ use rejoin_net::network::{Network, Settings};
 use rejoin_net::replica::{
     Allowance, AskDisk, Committer, Keep, Membership, Options, Replica, Status, Storage,
 };
-use tokio::sync::RwLock;
 use tokio::time::{Instant, sleep};
 
-/// Whoever measures the process, or what takes long in it, has it alone; everybody else shares it.
-pub(crate) static PROCESS: RwLock<()> = RwLock::const_new(());
 /// Long enough for two busy cores; a test that needs all of it fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 pub(crate) const SPACE: SpaceId = SpaceId([7; 32]);

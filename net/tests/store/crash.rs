@@ -10,10 +10,11 @@ use std::time::Instant;
 
 use rejoin_core::store::MemoryStore;
 use rejoin_net::store::{OpenOptions, RedbStore};
+use rejoin_testkit::{sample_or, setting};
 
 use crate::conformance::open;
 use crate::disk::{Event, Pages, TestDisk};
-use crate::script::{Random, amount, commits, contents, models};
+use crate::script::{Random, commits, contents, models};
 
 const SECTOR_BYTES: usize = 512;
 
@@ -162,10 +163,10 @@ fn explore_some(
 
 #[test]
 fn a_power_cut_anywhere_loses_nothing_that_was_reported() {
-    let seed = amount("REJOIN_SEED", 21) as u64;
+    let seed = setting("REJOIN_SEED", 21);
     let models = models(&commits(36, seed));
     let record = recorded(&models, seed, false);
-    let images = amount("REJOIN_CRASH_IMAGES", 50_000);
+    let images = setting("REJOIN_CRASH_IMAGES", sample_or(1000, 50_000));
     let start = Instant::now();
     let (wrong, first) = explore(&record, &models, images, seed);
     println!("{images} images of {} events in {:?}: {wrong} wrong", record.events.len(), start.elapsed());

@@ -9,9 +9,10 @@ use rejoin_core::identity::Ed25519;
 use rejoin_core::row::{Kind, Object, Payload, WriteRows};
 use rejoin_core::store::{MemoryStore, Store, Table};
 use rejoin_net::store::{FORMAT, OpenError, OpenOptions, RedbStore, Writer};
+use rejoin_testkit::setting;
 
 use crate::disk::TestDisk;
-use crate::script::{Random, amount, contents};
+use crate::script::{Random, contents};
 
 pub(crate) const NOW: Now = Now { mono_ms: 0, wall_ms: 1_700_000_000_000 };
 
@@ -108,14 +109,14 @@ fn entries(store: &MemoryStore, table: Table) -> Vec<(Vec<u8>, Vec<u8>)> {
 fn flips(options: &OpenOptions) -> Vec<End> {
     let (bytes, whole) = written();
     assert_eq!(end(&bytes, options, &whole), End::Equal);
-    let mut random = Random(amount("REJOIN_SEED", 32) as u64);
+    let mut random = Random(setting("REJOIN_SEED", 32));
     let flip = |_| {
         let bit = random.below(bytes.len() * 8);
         let mut bytes = bytes.clone();
         bytes[bit / 8] ^= 1 << (bit % 8);
         catch_unwind(|| end(&bytes, options, &whole)).unwrap_or_else(|_| panic!("bit {bit} makes it panic"))
     };
-    (0..amount("REJOIN_BIT_FLIPS", 400)).map(flip).collect()
+    (0..setting("REJOIN_BIT_FLIPS", 400)).map(flip).collect()
 }
 
 fn tally(ends: &[End]) -> String {

@@ -39,19 +39,23 @@ const INPUTS: usize = 300;
 
 #[test]
 fn every_target_survives_its_seeds_changed() {
-    for (name, target) in TARGETS {
-        let seeds = seeds::of(name);
-        let mut random = Random(1);
-        let changed = (0..INPUTS).map(|_| {
-            let mut input = seeds[random.below(seeds.len())].clone();
-            random.change(&mut input, &seeds);
-            input
-        });
-        for input in seeds.iter().cloned().chain(changed.collect::<Vec<_>>()) {
-            let run = catch_unwind(|| target(&input));
-            assert!(run.is_ok(), "{name} breaks on {input:?}");
+    std::thread::scope(|scope| {
+        for (name, target) in TARGETS {
+            scope.spawn(move || {
+                let seeds = seeds::of(name);
+                let mut random = Random(1);
+                let changed = (0..INPUTS).map(|_| {
+                    let mut input = seeds[random.below(seeds.len())].clone();
+                    random.change(&mut input, &seeds);
+                    input
+                });
+                for input in seeds.iter().cloned().chain(changed.collect::<Vec<_>>()) {
+                    let run = catch_unwind(|| target(&input));
+                    assert!(run.is_ok(), "{name} breaks on {input:?}");
+                }
+            });
         }
-    }
+    });
 }
 
 #[test]

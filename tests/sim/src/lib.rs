@@ -2,7 +2,7 @@
 //!
 //! One `u64` decides everything: how many replicas there are, what they write, when frames arrive, what breaks. So any
 //! run can be had again from its seed, and a failing one shrinks to the steps that matter (FoundationDB and TigerBeetle
-//! test this way). Run it with `cargo run -p rejoin-sim --profile ci -- run --schedules 10000`.
+//! test this way). Run it with `cargo run -p rejoin-sim -- run --schedules 10000`.
 //!
 //! | module | what it holds |
 //! |---|---|
@@ -47,8 +47,6 @@ pub mod seeds;
 mod settle;
 pub mod shrink;
 pub mod simulation;
-#[cfg(test)]
-mod tests;
 pub mod trace;
 pub mod views;
 pub mod workload;

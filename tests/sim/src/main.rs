@@ -140,7 +140,7 @@ fn run_many(args: &Args<'_>) -> Option<bool> {
 fn report(index: u64, plan: &Plan, outcome: &Outcome, smaller: bool) {
     let Some(failure) = &outcome.failure else { return };
     println!("schedule {index}, seed {}: {failure}", plan.seed);
-    println!("replay it with: cargo run -p rejoin-sim --profile ci -- replay {} --trace", plan.seed);
+    println!("replay it with: cargo run -p rejoin-sim -- replay {} --trace", plan.seed);
     if smaller {
         shrink_and_keep(plan, outcome);
     }

@@ -113,7 +113,8 @@ fn a_document_that_is_nested_too_deep_is_an_error_and_its_parts_can_be_read() {
 #[test]
 fn a_large_edit_has_room_for_itself() {
     let mut found = false;
-    for seed in 0..1000_u32 {
+    // Seed 104 gives the first such edit.
+    for seed in rejoin_testkit::sample_or(102, 0)..1000_u32 {
         let (mut document, mut noise) = (Document::new(A), seed.wrapping_mul(0x9e37_79b9) | 1);
         let bytes = (0..150_000).flat_map(|_| {
             noise ^= noise << 13;

@@ -3,7 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::vec;
 
-use quickcheck::quickcheck;
+use rejoin_testkit::properties;
 
 use super::*;
 use crate::id::ReplicaId;
@@ -60,7 +60,7 @@ fn there_is_always_room_and_the_order_stays() {
     assert_eq!(a.len(), 603);
 }
 
-quickcheck! {
+properties! {
     /// Items that are not moved never change sides, in any state of any replica, and each is inserted where it was
     /// asked to be.
     fn items_keep_their_order(steps: Vec<(u8, u8, u8)>) -> bool {
@@ -132,7 +132,7 @@ fn what_is_inserted_backwards_behind_the_own_end_stays_together() {
     assert!(orders.map(|order| values(&order)).contains(&texts(&a)), "{:?}", texts(&a));
 }
 
-quickcheck! {
+properties! {
     /// Whatever the list was before, and whoever wrote it.
     fn what_two_insert_in_a_row_is_never_mixed(base: Vec<(bool, u8)>, at: u8, forwards: (bool, bool)) -> bool {
         let mut lists = [list(1), list(2)];

@@ -3,7 +3,8 @@
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::ops::ControlFlow;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
+use rejoin_testkit::properties;
 
 use super::*;
 use crate::id::Dot;
@@ -119,7 +120,7 @@ fn expected(model: &BTreeMap<u8, u8>, bound: u8) -> [Vec<(u8, u8)>; 4] {
     ]
 }
 
-quickcheck! {
+properties! {
     fn scans_see_every_layer_in_both_directions(acts: Vec<Act>, staged: Vec<Act>, bound: u8) -> bool {
         let (mut layers, bound) = (Layers::new(), bound % 13);
         let committed = acts.iter().all(|act| {

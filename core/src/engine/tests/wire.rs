@@ -3,7 +3,7 @@
 use alloc::collections::BTreeMap;
 use core::ops::ControlFlow;
 
-use quickcheck::quickcheck;
+use rejoin_testkit::properties;
 
 use super::*;
 use crate::crdt::OrSetView;
@@ -81,7 +81,8 @@ fn unpacked(pair: &Pair, frame: &Deltas, may_name: bool) -> Result<(Vec<Vec<u8>>
     Ok((received.into_iter().map(|received| received.bytes).collect(), named))
 }
 
-quickcheck! {
+properties! {
+    sample = 30;
     /// Two write by turns and meet; then the first goes on, and the other may too.
     fn a_stretch_of_a_log_comes_back_byte_for_byte(before: Vec<u8>, after: Vec<u8>, theirs: Vec<u8>) -> bool {
         let mut pair = apart(1 << 20);

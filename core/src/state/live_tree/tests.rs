@@ -3,7 +3,8 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
+use rejoin_testkit::properties;
 
 use super::*;
 use crate::Timestamp;
@@ -129,7 +130,8 @@ fn runs(acts: Vec<Act>, leaf_dots: usize, scale: u16) -> Result<(), String> {
     Ok(())
 }
 
-quickcheck! {
+properties! {
+    sample = 40;
     fn a_kept_tree_is_the_tree_from_scratch(acts: Vec<Act>) -> Result<(), String> {
         runs(acts, tree::LEAF_DOTS, 1)
     }

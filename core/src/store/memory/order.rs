@@ -234,7 +234,8 @@ fn common(one: &[u8], other: &[u8]) -> usize {
 mod tests {
     use alloc::collections::BTreeMap;
 
-    use quickcheck::{Arbitrary, Gen, quickcheck};
+    use quickcheck::{Arbitrary, Gen};
+    use rejoin_testkit::properties;
 
     use super::*;
 
@@ -268,7 +269,7 @@ mod tests {
             && order.below(key, records).eq(below)
     }
 
-    quickcheck! {
+    properties! {
         fn numbers_lie_in_the_order_of_their_keys(steps: Vec<(Key, bool)>) -> bool {
             let (mut order, mut records, mut model) = (Order::default(), Records::default(), BTreeMap::new());
             steps.iter().all(|(Key(key), add)| {

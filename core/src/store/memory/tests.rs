@@ -6,7 +6,8 @@ use alloc::vec;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
+use rejoin_testkit::properties;
 
 use super::*;
 use crate::clock::Timestamp;
@@ -126,7 +127,8 @@ fn apply_to(model: &mut Model, (table, key, value): Change) {
     };
 }
 
-quickcheck! {
+properties! {
+    sample = 4;
     fn it_is_sorted_maps_of_bytes(commits: Vec<Vec<Act>>) -> bool {
         let (mut store, mut model) = (MemoryStore::new(), Model::default());
         commits.into_iter().all(|acts| {

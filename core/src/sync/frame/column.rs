@@ -253,11 +253,11 @@ impl TextsRead<'_> {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
-    quickcheck! {
+    properties! {
         fn numbers_are_read_back(numbers: Vec<u64>) -> bool {
             let mut bytes = Vec::new();
             numbers.iter().for_each(|number| push(&mut bytes, *number));

@@ -57,11 +57,11 @@ impl Killed {
 
 #[cfg(test)]
 mod tests {
-    use quickcheck::quickcheck;
+    use rejoin_testkit::properties;
 
     use super::*;
 
-    quickcheck! {
+    properties! {
         fn each_dot_has_the_number_of_its_place(sets: Vec<Vec<u8>>) -> bool {
             let sets = sets.iter().filter(|seqs| !seqs.is_empty());
             let kills: Vec<(u32, Runs)> = (0..)

@@ -3,7 +3,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
-use quickcheck::{Arbitrary, Gen, quickcheck};
+use quickcheck::{Arbitrary, Gen};
+use rejoin_testkit::properties;
 
 use super::*;
 use crate::codec::BoundedVec;
@@ -79,7 +80,7 @@ fn deltas(deltas: Vec<WireDelta>) -> Message {
     Message::Deltas(Deltas { names, runs: BoundedVec::default(), deltas: Table(deltas) })
 }
 
-quickcheck! {
+properties! {
     fn deltas_come_back(all: Vec<Some<WireDelta>>) -> bool {
         let all: Vec<WireDelta> = all.into_iter().map(|delta| delta.0).collect();
         let message = deltas(all.clone());

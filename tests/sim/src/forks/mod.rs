@@ -24,7 +24,7 @@
 //! | `world`, [`schedule`] | machines, images, meetings; one random schedule |
 //! | [`compare`] | many schedules under each rule, and the table |
 //!
-//! Run it with `cargo run -p rejoin-sim --profile ci -- forks --schedules 100000`.
+//! Run it with `cargo run -p rejoin-sim -- forks --schedules 100000`.
 
 mod branches;
 pub mod compare;

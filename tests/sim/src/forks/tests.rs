@@ -1,5 +1,7 @@
 //! Schedules made by hand, each the shortest that shows its point, and a small random run.
 
+use rejoin_testkit::sample_or;
+
 use super::compare::{self, Options};
 use super::rule::KEPT;
 use super::schedule;
@@ -188,7 +190,7 @@ fn a_copy_that_tells_its_past_is_no_other_history() {
 fn without_a_fork_the_rules_are_exact() {
     let rules = Rule::ALL.into_iter().filter(|rule| rule.chains || !rule.rebase);
     for rule in rules {
-        let sound = (0..400).map(|index| schedule::run(seed_of(5, index), rule, Images::Disk));
+        let sound = (0..sample_or(80, 400)).map(|index| schedule::run(seed_of(5, index), rule, Images::Disk));
         for counts in sound.filter(|counts| counts.forked == 0) {
             assert!(nothing_wrong(&counts), "{}: {counts:?}", rule.name);
         }
@@ -215,7 +217,8 @@ fn the_kept_rule_loses_little_and_nothing_of_others() {
 fn no_rule_diverges_and_the_ideal_is_exact() {
     for images in [Images::Stopped, Images::Disk, Images::Memory] {
         for rule in Rule::ALL {
-            let counts = compare::run(rule, Options { base: 8, schedules: 300, threads: 2, images });
+            let counts =
+                compare::run(rule, Options { base: 8, schedules: sample_or(40, 300), threads: 2, images });
             assert_eq!((counts.diverged, counts.bystanders), (0, Lost::default()), "{}", rule.name);
             assert!(!rule.ideal || nothing_wrong(&counts), "{counts:?}");
         }

@@ -1,6 +1,6 @@
 //! What [`rejoin_core::resilience`] is worth: experiments with a clock of their own, the same each time.
 //!
-//! `cargo run -p rejoin-sim --profile ci -- health` prints both tables; docs/resilience.md explains them.
+//! `cargo run -p rejoin-sim -- health` prints both tables; docs/resilience.md explains them.
 
 pub mod calls;
 pub mod detectors;

@@ -14,11 +14,9 @@
 //! | P4 | nothing that a member wrote waits for what does not count |
 //! | P5 | who is a member does not depend on what was heard first |
 //!
-//! Run it with `cargo run -p rejoin-sim --profile ci -- members --schedules 10000`.
+//! Run it with `cargo run -p rejoin-sim -- members --schedules 10000`.
 
 mod book;
-#[cfg(test)]
-mod tests;
 mod world;
 
 use rejoin_core::planted::{Planted, Rule};

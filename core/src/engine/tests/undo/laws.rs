@@ -3,7 +3,7 @@
 use alloc::format;
 use alloc::string::String;
 
-use quickcheck::quickcheck;
+use rejoin_testkit::properties;
 
 use super::*;
 use crate::crdt::{
@@ -88,7 +88,8 @@ fn step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     }
 }
 
-quickcheck! {
+properties! {
+    sample = 25;
     /// With nobody else about, undos lead back through all states that were, and redos forth again. Some wait for one
     /// commit with others, some are saved, and the store may be opened again in between.
     fn undos_lead_back_and_redos_forth(acts: Vec<(Vec<(u8, u8)>, u8)>, rests: Vec<u8>) -> bool {

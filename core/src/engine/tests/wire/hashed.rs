@@ -43,7 +43,7 @@ fn step(engine: &mut Engine<MemoryStore>, turn: usize, step: u8) {
     put(engine, &[turn.to_le_bytes()[0], step], &mentioned.collect::<Vec<_>>());
 }
 
-quickcheck! {
+properties! {
     /// Both write, remove what the other may mention, and meet now and then; a log may reach back to the last time or not.
     fn whatever_is_left_out_comes_back(steps: Vec<(bool, u8)>, reaches: bool) -> bool {
         let mut pair = apart(if reaches { 1 << 20 } else { 400 });

@@ -1,16 +1,17 @@
-//! The simulator's own tests: a few hundred schedules, the kept ones, and that a seed says it all.
+//! The simulator's own tests: drawn schedules, the kept ones, and that a seed says it all.
 
-use crate::draw::mix;
-use crate::run::{Options, Run, run, seed_of};
-use crate::{Plan, Simulation, seeds};
+use rejoin_sim::draw::mix;
+use rejoin_sim::run::{Options, Run, run, seed_of};
+use rejoin_sim::{Plan, Simulation, seeds};
+use rejoin_testkit::sample_or;
 
 fn schedules(base: u64, schedules: u64, threads: usize) -> Run {
     run(Options { base, schedules, until: None, threads, planted: Default::default(), keep_going: false })
 }
 
 #[test]
-fn three_hundred_schedules_pass() {
-    let done = schedules(1, 300, 2);
+fn drawn_schedules_pass() {
+    let done = schedules(1, sample_or(100, 300), 2);
     let failed = done.failed.and_then(|(_, plan, outcome)| Some((plan.seed, outcome.failure?)));
     assert_eq!(failed, None);
 }

@@ -5,11 +5,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use rejoin::core::SpaceId;
-use rejoin::core::engine::{Config, Engine, Input, Now, Output, Push, Role, SessionId, WriteError};
-use rejoin::core::identity::Ed25519;
-use rejoin::core::row::{Kind, Object, Payload, WriteRows};
-use rejoin::core::store::MemoryStore;
+use rejoin_core::SpaceId;
+use rejoin_core::engine::{Config, Engine, Input, Now, Output, Push, Role, SessionId, WriteError};
+use rejoin_core::identity::Ed25519;
+use rejoin_core::row::{Kind, Object, Payload, WriteRows};
+use rejoin_core::store::MemoryStore;
+use rejoin_testkit::{sample_or, setting};
 
 struct Random(u64);
 
@@ -70,7 +71,7 @@ impl World {
                 }
                 Output::Send { session, frame } => {
                     self.sent += 1;
-                    if std::env::var_os("TRACE").is_some() {
+                    if setting("TRACE", 0) > 0 {
                         println!(
                             "{} {node} {session:?}: message {}, {} bytes",
                             self.now,
@@ -210,9 +211,8 @@ fn open(configs: &[Config], node: usize, store: MemoryStore, life: u64) -> Engin
 
 #[test]
 fn random_schedules_converge_and_fall_silent() {
-    let only = std::env::var("SEED").ok().map(|seed| seed.parse::<u64>().unwrap());
-    let count = std::env::var("SEEDS").map_or(200, |count| count.parse::<u64>().unwrap());
-    for seed in only.map_or(0..count, |seed| seed..seed + 1) {
+    let count = setting("SEEDS", sample_or(20, 200));
+    for seed in (setting("SEED", 0)..).take(count) {
         println!("SEED={seed}");
         let mut world = World::new(seed);
         for _ in 0..250 {

@@ -4,6 +4,7 @@ use rejoin_core::crdt::{LogView, LwwRegisterView, PnCounterView};
 use rejoin_core::engine::WriteError;
 use rejoin_sim::app::{App, Reader, Rows, Verdict, find, replay, test};
 use rejoin_sim::draw::Draw;
+use rejoin_testkit::sample_or;
 
 /// Counts what it lists, in one way or the other.
 struct Till {
@@ -49,7 +50,7 @@ impl App for Till {
 
 #[test]
 fn a_sound_app_passes() {
-    test(Till { adds: true, is_strict: false }, 100);
+    test(Till { adds: true, is_strict: false }, sample_or(30, 100));
 }
 
 #[test]

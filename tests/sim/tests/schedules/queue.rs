@@ -9,6 +9,7 @@ use rejoin_core::row::ReadRows;
 use rejoin_core::{Value, crdt};
 use rejoin_sim::app::{App, Reader, Rows, Verdict, find, test};
 use rejoin_sim::draw::Draw;
+use rejoin_testkit::sample_or;
 
 const LEASE: Duration = Duration::from_secs(1);
 
@@ -117,7 +118,7 @@ fn waiting<R: ReadRows>(rows: &R) -> Result<Vec<Value>, R::Error> {
 
 #[test]
 fn no_job_is_lost_and_none_comes_back() {
-    test(Office, 300);
+    test(Office, sample_or(50, 300));
 }
 
 #[test]

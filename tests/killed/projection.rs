@@ -1,24 +1,20 @@
-//! A read model in SQLite whose process is killed a hundred times while it follows a space: it never begins anew, and what it
-//! holds is at any time what a fresh fold of the same space gives.
+//! A read model in SQLite whose process is killed again and again while it follows a space.
 //!
-//! Not under the test harness, since the program starts itself: `cargo test --test projection`. `REJOIN_PROJECTION_KILLS`
-//! says how often.
+//! The model never restarts from nothing, and always holds what a fresh fold of the space gives.
 
-#[path = "../examples/read_model/tasks.rs"]
+#[path = "../../examples/read_model/tasks.rs"]
 mod tasks;
 
-use std::env;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rejoin::core::row::Kind;
 use rejoin::{Node, Scope, Space};
+use rejoin_testkit::{sample_or, setting};
 use rusqlite::Connection;
 use tasks::{Task, Tasks};
 
-/// The folder that a started copy works in.
-const FOLDER: &str = "REJOIN_PROJECTION_FOLDER";
+use crate::Copy;
 
 fn scope() -> Scope {
     Scope::Object(Kind::LWW_MAP, "tasks".into())
@@ -39,7 +35,7 @@ fn draw(state: &mut u64) -> u64 {
 }
 
 /// Writes and follows until it is killed.
-async fn work(folder: &Path) {
+pub(crate) async fn work(folder: &Path) {
     let node = node(folder).await;
     let board = node.space("board").expect("it was made");
     let writer = board.clone();
@@ -77,22 +73,8 @@ async fn check(space: &Space, folder: &Path) -> i64 {
     kept.begun().expect("read")
 }
 
-struct Killed(Child);
-
-impl Drop for Killed {
-    fn drop(&mut self) {
-        // It may have ended by itself, which the check that follows finds out.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-#[tokio::main]
-async fn main() {
-    if let Some(folder) = env::var_os(FOLDER) {
-        return work(Path::new(&folder)).await;
-    }
-    let kills = env::var("REJOIN_PROJECTION_KILLS").map_or(100, |kills| kills.parse().expect("a number"));
+pub(crate) async fn run() {
+    let kills = setting("REJOIN_PROJECTION_KILLS", sample_or(40, 100));
     let folder = tempfile::tempdir().expect("a folder");
     let begin = node(folder.path()).await;
     let board = begin.create("board").await.expect("created");
@@ -101,12 +83,7 @@ async fn main() {
     begin.close().await.expect("closed");
     let (mut state, mut behind) = (7, 0);
     for kill in 0..kills {
-        let copy = Command::new(env::current_exe().expect("this program"))
-            .env(FOLDER, folder.path())
-            .stdin(Stdio::null())
-            .spawn()
-            .expect("it starts");
-        let copy = Killed(copy);
+        let copy = Copy::start("follower", folder.path());
         tokio::time::sleep(Duration::from_millis(20 + draw(&mut state) % 120)).await;
         drop(copy);
         let node = node(folder.path()).await;

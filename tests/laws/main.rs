@@ -1,21 +1,20 @@
-//! The laws of all views, each on the histories of `check_laws` and on as many again, three times. `rejoin_core::laws` says
-//! what they are.
+//! The laws of all views. `rejoin_core::laws` states them.
+//!
+//! These tests are outside of core because that package is optimised, and they take longer to optimise than to run.
+
+mod planted;
 
 use rejoin_core::crdt::{
     BoundedCounterView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,
     MvRegisterView, OrSetView, PnCounterView, QueueView,
 };
 use rejoin_core::laws::{CASES, Lawful, check_laws, violation};
+use rejoin_testkit::sample_or;
 
+/// The sample is the first `CASES` histories. [`planted`] proves that they catch every planted fault.
 fn check<V: Lawful>() {
     assert_eq!(check_laws::<V>().cases, CASES);
-    let checked = violation::<V>(CASES..4 * CASES).unwrap_or_else(|report| panic!("{report}"));
-    let percent = checked.concurrent * 100 / checked.cases;
-    println!("{}: {} histories, {percent} % concurrent", name::<V>(), checked.cases);
-}
-
-fn name<V>() -> &'static str {
-    std::any::type_name::<V>().rsplit("::").next().unwrap_or_default()
+    violation::<V>(CASES..sample_or(1, 4) * CASES).unwrap_or_else(|report| panic!("{report}"));
 }
 
 #[test]
@@ -72,7 +71,7 @@ fn list() {
 #[cfg(feature = "document")]
 #[test]
 fn document() {
-    let checked = violation::<rejoin_core::crdt::DocumentView>(0..CASES / 4)
+    let checked = violation::<rejoin_core::crdt::DocumentView>(0..CASES / sample_or(10, 4))
         .unwrap_or_else(|report| panic!("{report}"));
     assert!(checked.concurrent * 2 > checked.cases, "{checked:?}");
 }

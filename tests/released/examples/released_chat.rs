@@ -1,0 +1,3 @@
+//! The example `chat` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/chat.rs"));

@@ -1,0 +1,3 @@
+//! The example `crdts` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/crdts.rs"));

@@ -1,0 +1,3 @@
+//! The example `inventory` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/inventory.rs"));

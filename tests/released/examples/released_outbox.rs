@@ -1,0 +1,3 @@
+//! The example `outbox` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/outbox.rs"));

@@ -1,0 +1,3 @@
+//! The example `quickstart` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/quickstart.rs"));

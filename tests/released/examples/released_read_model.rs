@@ -1,0 +1,3 @@
+//! The example `read_model` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/read_model/main.rs"));

@@ -1,0 +1,3 @@
+//! The example `schedules` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/schedules.rs"));

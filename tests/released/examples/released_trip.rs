@@ -1,0 +1,3 @@
+//! The example `trip` as released.
+
+include!(concat!(env!("OUT_DIR"), "/examples/trip.rs"));
