@@ -6,6 +6,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::cache;
 use crate::command::Line;
 
 /// What is asked for.
@@ -46,34 +47,25 @@ impl Bench {
     pub(crate) fn run(&self, top: &Path) -> Result<(), String> {
         let benches = fs::canonicalize(top.join("benches"));
         let benches = benches.map_err(|error| format!("cannot find benches/: {error}"))?;
-        let target = std::env::var_os("CARGO_TARGET_DIR")
-            .map_or_else(|| benches.with_file_name("target").join("benches"), PathBuf::from);
+        let target = cache::target().join("benches");
         let manifest = benches.join("Cargo.toml");
         if self.micro {
-            return done(cargo("bench --locked --bench micro", &manifest, &target), top);
+            return cargo("bench --locked --bench micro", &manifest, &target).run(top);
         }
-        done(cargo("build --locked --release --bins", &manifest, &target), top)?;
-        done(cargo("build --release", &copy_loro(&benches, &target)?, &target), top)?;
+        cargo("build --locked --release --bins", &manifest, &target).run(top)?;
+        cargo("build --release", &copy_loro(&benches, &target)?, &target).run(top)?;
         let report = target.join("release/bench-report");
         let mut words: Vec<&str> = self.words.iter().map(String::as_str).collect();
         if !self.is_part {
             words.extend(["--docs", "docs"]);
         }
-        done(Line::parse(&report.display().to_string()).arguments(&words), top)
+        Line::parse(&report.display().to_string()).arguments(&words).run(top)
     }
 }
 
 fn cargo(words: &str, manifest: &Path, target: &Path) -> Line {
     let [manifest, target] = [manifest, target].map(|path| path.display().to_string());
     Line::parse(&format!("cargo {words}")).arguments(&["--manifest-path", &manifest, "--target-dir", &target])
-}
-
-fn done(line: Line, top: &Path) -> Result<(), String> {
-    println!("==> {line}");
-    match line.start(top)? {
-        status if status.success() => Ok(()),
-        status => Err(format!("`{line}` failed ({status})")),
-    }
 }
 
 /// Copies benches/loro to where a lock file harms nobody; returns its manifest.

@@ -4,13 +4,17 @@
 //! quotes. What needs a quote is passed with [`Line::arguments`].
 
 use std::borrow::Cow;
+use std::ffi::OsStr;
 use std::fmt;
 use std::path::Path;
-use std::process::{Command, ExitStatus};
-use std::time::Duration;
+use std::process::{Command, ExitStatus, Stdio};
 
-/// With what `timeout` ends when it had to stop something, and when that did not heed it.
-pub(crate) const LATE: [i32; 2] = [124, 137];
+use crate::cache;
+
+/// Prints a line and runs it in `folder`. It must succeed.
+pub(crate) fn run(folder: &Path, line: &str) -> Result<(), String> {
+    Line::parse(line).run(folder)
+}
 
 /// A command: settings for its environment, the program, its arguments.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -33,11 +37,21 @@ impl Line {
         Line { settings, program, arguments: words.map(str::to_owned).collect() }
     }
 
+    /// A program by its path, which may hold spaces, with arguments that hold none.
+    pub(crate) fn of(program: &Path, arguments: &str) -> Line {
+        Line::parse(&format!("{{program}} {arguments}")).fill("program", program)
+    }
+
+    /// Adds a path as one argument.
+    pub(crate) fn path(self, path: impl AsRef<Path>) -> Line {
+        self.arguments(&[&path.as_ref().to_string_lossy()])
+    }
+
     /// Puts a text in the place of `{name}`; it may hold spaces.
-    pub(crate) fn fill(mut self, name: &str, text: &str) -> Line {
+    pub(crate) fn fill(mut self, name: &str, text: impl AsRef<OsStr>) -> Line {
         let name = format!("{{{name}}}");
         for word in std::iter::once(&mut self.program).chain(&mut self.arguments) {
-            *word = word.replace(&name, text);
+            *word = word.replace(&name, &text.as_ref().to_string_lossy());
         }
         self
     }
@@ -49,17 +63,27 @@ impl Line {
     }
 
     /// Adds a setting; its value may hold spaces.
-    pub(crate) fn setting(mut self, name: &str, value: &str) -> Line {
-        self.settings.push((name.to_owned(), value.to_owned()));
+    pub(crate) fn setting(mut self, name: &str, value: impl AsRef<OsStr>) -> Line {
+        self.settings.push((name.to_owned(), value.as_ref().to_string_lossy().into_owned()));
         self
     }
 
-    /// The same, stopped after some time: then it ends with [`LATE`].
-    pub(crate) fn within(&self, time: Duration) -> Line {
-        let seconds = time.as_secs().max(1).to_string();
-        let mut arguments = vec!["--kill-after=30".to_owned(), seconds, self.program.clone()];
-        arguments.extend(self.arguments.iter().cloned());
-        Line { settings: self.settings.clone(), program: "timeout".to_owned(), arguments }
+    /// Prints the command and runs it in `folder`. It must succeed.
+    pub(crate) fn run(&self, folder: &Path) -> Result<(), String> {
+        println!("==> {self}");
+        self.expect_success(self.start(folder)?)
+    }
+
+    /// Runs the command in `folder` and returns its standard output. It must succeed.
+    pub(crate) fn output(&self, folder: &Path) -> Result<String, String> {
+        let output = self.command(folder).stderr(Stdio::inherit()).output();
+        let output = output.map_err(|error| format!("cannot start `{self}`: {error}"))?;
+        self.expect_success(output.status)?;
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    }
+
+    fn expect_success(&self, status: ExitStatus) -> Result<(), String> {
+        if status.success() { Ok(()) } else { Err(format!("`{self}` failed ({status})")) }
     }
 
     /// Runs it to its end in `folder`, with its output on ours.
@@ -91,7 +115,7 @@ impl Line {
     fn command(&self, folder: &Path) -> Command {
         let mut command = Command::new(&self.program);
         by_hand(&mut command);
-        command.args(&self.arguments).current_dir(folder);
+        command.args(&self.arguments).current_dir(folder).env("CARGO_TARGET_DIR", cache::target());
         command.envs(self.settings.iter().map(|(name, value)| (name, value)));
         command
     }
@@ -99,7 +123,7 @@ impl Line {
 
 /// Has a command find what it would find in a shell. `cargo run` tells this program about its own package, and some build scripts ask
 /// for that: their crates, and all above them, would be built anew whenever somebody goes from `cargo xtask` to `cargo` or back.
-pub(crate) fn by_hand(command: &mut Command) {
+fn by_hand(command: &mut Command) {
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
         if text.starts_with("CARGO_PKG_") || text.starts_with("CARGO_MANIFEST_") {

@@ -10,7 +10,7 @@ pub(crate) const SECONDS: u32 = 60;
 /// The functions under the targets are plain Rust without `unsafe`: an address sanitizer would find nothing and cost half.
 const BUILD: &str = "cargo +nightly fuzz build --sanitizer none";
 const RUN: &str = "cargo +nightly fuzz run --sanitizer none";
-const SEEDS: &str = "cargo run --quiet --profile ci -p rejoin-fuzz -- seeds fuzz/corpus";
+const SEEDS: &str = "cargo run --quiet -p rejoin-fuzz -- seeds fuzz/corpus";
 /// How libFuzzer says how much it did, and where it put an input that broke something.
 const EXECUTIONS: &str = "stat::number_of_executed_units:";
 const KEPT: &str = "Test unit written to ";
@@ -46,7 +46,7 @@ pub(crate) fn run(top: &Path, only: Option<&str>, seconds: u32) -> Result<(), St
 
 /// How to run an input again without a fuzzer.
 pub(crate) fn repeat(target: &str, file: &str) -> String {
-    format!("cargo run --profile ci -p rejoin-fuzz -- run {target} {file}")
+    format!("cargo run -p rejoin-fuzz -- run {target} {file}")
 }
 
 /// The names of the targets, sorted.

@@ -8,21 +8,21 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use crate::command::Line;
-use crate::npm;
+use crate::{cache, files, workspace};
 
 /// Longer than a node takes to answer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Judges all of it, with the command as the tests of the workspace have built it.
 pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let target = npm::target(top);
+    let target = cache::target();
     let promtool = promtool(&target.join("tools"))?;
     let rules = top.join("docs/observe");
-    does(&rules, &promtool, "check rules alerts.yml")?;
-    does(&rules, &promtool, "test rules alerts-test.yml")?;
+    Line::of(&promtool, "check rules alerts.yml").run(&rules)?;
+    Line::of(&promtool, "test rules alerts-test.yml").run(&rules)?;
     panels(top, &target.join("tools/panels.yml"))?;
-    does(&target.join("tools"), &promtool, "check rules panels.yml")?;
-    let metrics = metrics(&target)?;
+    Line::of(&promtool, "check rules panels.yml").run(&target.join("tools"))?;
+    let metrics = metrics(&workspace::program(top, "rejoin")?, &target)?;
     let mut judge = Command::new(&promtool)
         .args(["check", "metrics"])
         .stdin(Stdio::piped())
@@ -39,16 +39,6 @@ pub(crate) fn run(top: &Path) -> Result<(), String> {
     }
 }
 
-fn does(folder: &Path, promtool: &Path, words: &str) -> Result<(), String> {
-    let line =
-        Line::parse(&format!("{{promtool}} {words}")).fill("promtool", &promtool.display().to_string());
-    println!("==> {line}");
-    match line.start(folder)? {
-        status if status.success() => Ok(()),
-        status => Err(format!("`{line}` failed ({status})")),
-    }
-}
-
 /// What the panels of the dashboard ask, as rules: promtool knows nothing of Grafana, and a slip would show there as an empty panel.
 fn panels(top: &Path, rules: &Path) -> Result<(), String> {
     let cannot = |error| format!("cannot read the dashboard: {error}");
@@ -62,7 +52,7 @@ fn panels(top: &Path, rules: &Path) -> Result<(), String> {
             expression.replace("\\\"", "\"").replace("$__rate_interval", "5m").replace('\'', "''");
         text += &format!("      - {{ record: 'panel:{number}', expr: '{expression}' }}\n");
     }
-    fs::write(rules, text).map_err(|error| format!("cannot write {}: {error}", rules.display()))
+    files::write(rules, text)
 }
 
 /// The one of the system; or that of Debian's package, unpacked and not installed: that would start a server.
@@ -98,13 +88,12 @@ impl Drop for Node {
 }
 
 /// What a node with one space answers.
-fn metrics(target: &Path) -> Result<String, String> {
-    let rejoin = target.join("ci/rejoin");
+fn metrics(rejoin: &Path, target: &Path) -> Result<String, String> {
     let data = target.join("observe");
     let begin = |words: &str| {
-        let mut command = Command::new(&rejoin);
+        let mut command = Command::new(rejoin);
         command.arg("--data").arg(&data).args(words.split(' ')).stdout(Stdio::piped());
-        command.spawn().map_err(|error| format!("cannot start {}: {error}; build it first", rejoin.display()))
+        command.spawn().map_err(|error| format!("cannot start {}: {error}", rejoin.display()))
     };
     // Of an earlier run.
     let _ = fs::remove_dir_all(&data);

@@ -1,123 +1,136 @@
-//! Runs steps one after the other, says what it does, and stops at the first that fails.
+//! Runs steps in their lanes and times them. Once the first step has passed, all others run, so one run shows every failure.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::sync::Mutex;
+use std::time::Instant;
+use std::{env, thread};
 
-use crate::command::LATE;
-use crate::steps::Step;
+use crate::command::Line;
+use crate::steps::{self, Lane, Step};
+use crate::{cache, files, setup};
 
-/// Runs all steps in `top`; with a limit, those that can wait only as far as there is time. On a failure the error says how to repeat
-/// the step alone.
-pub(crate) fn all(top: &Path, steps: &[Step], within: Option<Duration>) -> Result<(), String> {
-    let (start, mut taken, mut waiting) = (Instant::now(), Vec::new(), Vec::new());
-    for (index, step) in steps.iter().enumerate() {
-        println!("\n==> {} of {}: {}\n    {}", index + 1, steps.len(), step.name, step.line);
-        let begin = Instant::now();
-        let left = within.filter(|_| step.can_wait).map(|within| within.saturating_sub(start.elapsed()));
-        let status = match left {
-            Some(Duration::ZERO) => {
-                println!("<== {}: no time is left for it", step.name);
-                waiting.push(step.name.as_str());
-                continue;
-            }
-            Some(left) => step.line.within(left).start(top),
-            None => step.line.start(top),
-        };
-        let time = begin.elapsed();
-        taken.push((step.name.as_str(), time));
-        let problem = match status {
-            Ok(status) if status.success() => {
-                println!("<== {}: ok after {:.1} s", step.name, time.as_secs_f64());
-                continue;
-            }
-            // Whatever else ends so, for want of memory say, has failed.
-            Ok(status)
-                if left.is_some_and(|left| time.as_secs() >= left.as_secs())
-                    && status.code().is_some_and(|code| LATE.contains(&code)) =>
-            {
-                println!("<== {}: stopped after {:.1} s, its time is over", step.name, time.as_secs_f64());
-                waiting.push(step.name.as_str());
-                continue;
-            }
-            Ok(status) => format!("`{}` failed ({status})", step.name),
-            Err(problem) => problem,
-        };
-        println!("<== {}: FAILED after {:.1} s", step.name, time.as_secs_f64());
-        println!("\n{}", table(&taken));
-        let rest = steps.len() - index - 1 + waiting.len();
-        return Err(format!("{problem}; {rest} steps were not run. To repeat it:\n\n    {}\n", step.line));
-    }
-    match waiting.as_slice() {
-        [] => println!("\n{}\nall {} steps passed", table(&taken), steps.len()),
-        waiting => {
-            let (passed, waiting) = (steps.len() - waiting.len(), waiting.join(", "));
-            println!("\n{}\n{passed} steps passed; no time was left for: {waiting}", table(&taken));
-        }
-    }
-    Ok(())
+/// Runs its arguments, and writes their CPU time to the file `$0`.
+const TIMED: &str = r#""$@" 2>&1; code=$?; LC_ALL=C; times > "$0"; exit $code"#;
+
+struct Finished {
+    name: &'static str,
+    seconds: f64,
+    /// CPU seconds, or why the step failed.
+    outcome: Result<f64, String>,
 }
 
-/// Step and seconds, aligned, with the sum below.
-fn table(taken: &[(&str, Duration)]) -> String {
-    let sum: Duration = taken.iter().map(|(_, time)| *time).sum();
-    let width =
-        taken.iter().map(|(name, _)| name.len()).chain(["step".len(), "sum".len()]).max().unwrap_or(0);
-    let mut text = format!("{:<width$}  seconds\n", "step");
-    for (name, time) in taken.iter().copied().chain([("sum", sum)]) {
-        text.push_str(&format!("{name:<width$}  {:>7.1}\n", time.as_secs_f64()));
+/// Runs steps on a copy of the checkout.
+pub(crate) fn test(top: &Path, steps: &[&Step]) -> Result<(), String> {
+    let _lock = cache::lock(top, &cache::source())?;
+    setup::install_missing(top)?;
+    setup::system_package(top, "ip -V", "iproute2")?;
+    cache::copy_checkout(top)?;
+    // A copy, because cargo replaces this program when the checkout changes during the run.
+    let xtask = cache::target().join("xtask");
+    files::copy(&env::current_exe().map_err(|error| error.to_string())?, &xtask)?;
+    let commit = Line::parse("git rev-parse HEAD").capture(top)?.1;
+    let seed = commit.get(..12).and_then(|digits| u64::from_str_radix(digits, 16).ok()).unwrap_or(1);
+    all(steps, |step| in_child(&xtask, step, seed))
+}
+
+/// Runs a step as a process, which has its own priority and CPU time. Returns its CPU seconds.
+fn in_child(xtask: &Path, step: &Step, seed: u64) -> Result<f64, String> {
+    let times = cache::target().join(format!("{}.times", step.name));
+    let is_background = step.lane == Lane::Background;
+    let line = Line::parse(if is_background { "nice -n 19 sh -c" } else { "sh -c" }).arguments(&[TIMED]);
+    let line =
+        line.path(&times).path(xtask).arguments(&["step", step.name]).setting(steps::SEED, seed.to_string());
+    let passed = if is_background {
+        let (passed, text) = line.capture(&cache::source())?;
+        println!("\n--- output of {}\n{text}", step.name);
+        passed
+    } else {
+        line.start(&cache::source())?.success()
+    };
+    if passed { Ok(cpu_seconds(&files::read_text(&times)?)) } else { Err("its output is above".into()) }
+}
+
+/// Sums what the shell's `times` prints, such as `1m2.5s 0m0.1s`.
+fn cpu_seconds(times: &str) -> f64 {
+    let seconds = |word: &str| {
+        let (minutes, seconds) = word.strip_suffix('s')?.split_once('m')?;
+        Some(minutes.parse::<f64>().ok()? * 60.0 + seconds.parse::<f64>().ok()?)
+    };
+    times.split_whitespace().filter_map(seconds).sum()
+}
+
+fn all(steps: &[&Step], start: impl Fn(&Step) -> Result<f64, String> + Sync) -> Result<(), String> {
+    let (begin, finished) = (Instant::now(), Mutex::new(Vec::<Finished>::new()));
+    let finished = || finished.lock().expect("no lane panics while it holds the lock");
+    let run_lane = |lane| {
+        for step in steps.iter().filter(|step| step.lane == lane) {
+            println!("\n=== {}: {}", step.name, step.about);
+            let begin = Instant::now();
+            let (outcome, seconds) = (start(step), begin.elapsed().as_secs_f64());
+            println!(
+                "=== {}: {} after {seconds:.0} s",
+                step.name,
+                if outcome.is_ok() { "ok" } else { "FAILED" }
+            );
+            finished().push(Finished { name: step.name, seconds, outcome });
+        }
+    };
+    run_lane(Lane::First);
+    if finished().iter().all(|step| step.outcome.is_ok()) {
+        thread::scope(|scope| {
+            scope.spawn(|| run_lane(Lane::Background));
+            run_lane(Lane::Foreground);
+        });
     }
-    text
+    report(&finished(), steps.len(), begin.elapsed().as_secs_f64())
+}
+
+fn report(finished: &[Finished], steps: usize, seconds: f64) -> Result<(), String> {
+    println!("\nstep       seconds  CPU seconds");
+    for Finished { name, seconds, outcome } in finished {
+        let cpu = outcome.as_ref().map_or("FAILED".into(), |cpu| format!("{cpu:.0}"));
+        println!("{name:<10} {seconds:>7.0}  {cpu:>11}");
+    }
+    let cpu: f64 = finished.iter().flat_map(|step| &step.outcome).sum();
+    println!("whole run  {seconds:>7.0}  {cpu:>11.0}");
+    if let Some((name, why)) =
+        finished.iter().find_map(|step| Some((step.name, step.outcome.as_ref().err()?)))
+    {
+        return Err(format!("`{name}` failed: {why}. Repeat it with `cargo xtask test {name}`"));
+    }
+    println!("all {steps} steps passed");
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::command::Line;
 
-    fn step(name: &str, line: &str) -> Step {
-        Step { name: name.to_owned(), line: Line::parse(line), can_wait: false }
+    fn with_failure(failing: &str) -> (Result<(), String>, Vec<&'static str>) {
+        let started = Mutex::new(Vec::new());
+        let result = all(&steps::named(&[]).unwrap(), |step| {
+            started.lock().unwrap().push(step.name);
+            if step.name == failing { Err("planted".into()) } else { Ok(1.0) }
+        });
+        (result, started.into_inner().unwrap())
     }
 
-    #[cfg(unix)]
     #[test]
-    fn the_first_failure_ends_the_run_and_names_its_command() {
-        let steps = [step("good", "true"), step("bad", "false --of course"), step("never", "false")];
-        let problem = all(Path::new("."), &steps, None).expect_err("the second step fails");
-        assert!(problem.contains("`bad` failed"), "{problem}");
-        assert!(problem.contains("1 steps were not run"), "{problem}");
-        assert!(problem.contains("    false --of course\n"), "{problem}");
+    fn every_step_runs_and_the_readme_command_is_first() {
+        let (result, started) = with_failure("");
+        assert_eq!((result, started[0], started.len()), (Ok(()), "test", steps::ALL.len()));
     }
 
-    #[cfg(unix)]
     #[test]
-    fn what_can_wait_is_stopped_in_time_and_fails_all_the_same() {
-        let slow = |can_wait| Step { can_wait, ..step("slow", "sleep 2") };
-        let within = |steps: &[Step], seconds| {
-            let begin = Instant::now();
-            (all(Path::new("."), steps, Some(Duration::from_secs(seconds))), begin.elapsed().as_secs())
-        };
-        let (outcome, seconds) = within(&[slow(true), slow(true)], 1);
-        assert!(outcome.is_ok() && seconds < 3, "one is stopped, the other not begun: {outcome:?} {seconds}");
-        assert!(within(&[slow(false)], 0).1 >= 2, "the others are never cut short");
-        let bad = Step { can_wait: true, ..step("bad", "false") };
-        assert!(within(&[bad], 60).0.is_err());
-        for code in LATE {
-            let line = Line::parse("sh -c").arguments(&[&format!("exit {code}")]);
-            let early = Step { can_wait: true, line, ..step("early", "") };
-            assert!(within(&[early], 60).0.is_err(), "{code} long before the time is over");
+    fn a_failure_in_any_lane_fails_the_run() {
+        for Step { name, .. } in steps::ALL {
+            assert!(with_failure(name).0.unwrap_err().ends_with(&format!("`cargo xtask test {name}`")));
         }
+        assert_eq!(with_failure("test").1, ["test"]);
     }
 
     #[test]
-    fn a_program_that_is_missing_is_a_failure() {
-        let problem = all(Path::new("."), &[step("lost", "no-such-program-anywhere")], None)
-            .expect_err("it is missing");
-        assert!(problem.contains("cannot start `no-such-program-anywhere`"), "{problem}");
-    }
-
-    #[test]
-    fn the_table_sums_up() {
-        let text = table(&[("a", Duration::from_millis(1500)), ("longer", Duration::from_millis(500))]);
-        assert_eq!(text, "step    seconds\na           1.5\nlonger      0.5\nsum         2.0\n");
+    fn cpu_time_is_user_plus_system() {
+        assert_eq!(cpu_seconds("0m0.000s 0m0.000s\n2m1.500s 0m3.250s\n"), 124.75);
     }
 }

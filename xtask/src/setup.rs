@@ -1,11 +1,11 @@
-//! Adds the parts of the toolchain that the steps need, where rustup manages it and they are missing.
+//! Installs what the steps need and this machine lacks: parts of the toolchain, and system packages.
 //!
 //! Without rustup (a distribution's own Rust) nothing is done: the first step that lacks something says so.
 
 use std::path::Path;
 use std::process::Command;
 
-use crate::command::Line;
+use crate::command::{Line, run};
 
 /// (what `rustup WHAT list` calls the group, the wanted members)
 const WANTED: &[(&str, &[&str])] =
@@ -19,15 +19,21 @@ pub(crate) fn install_missing(top: &Path) -> Result<(), String> {
             return Ok(());
         };
         for member in missing(&installed, members) {
-            let line = Line::parse(&format!("rustup {group} add {member}"));
-            println!("==> {line}");
-            match line.start(top)? {
-                status if status.success() => {}
-                status => return Err(format!("`{line}` failed ({status}); is the network reachable?")),
-            }
+            run(top, &format!("rustup {group} add {member}"))
+                .map_err(|problem| format!("{problem}; is the network reachable?"))?;
         }
     }
     Ok(())
+}
+
+/// Installs a Debian package if the command `probe` fails in `folder`.
+pub(crate) fn system_package(folder: &Path, probe: &str, package: &str) -> Result<(), String> {
+    if Line::parse(probe).capture(folder).is_ok_and(|(works, _)| works) {
+        return Ok(());
+    }
+    run(folder, "apt-get update")
+        .and_then(|()| run(folder, &format!("apt-get install -y --no-install-recommends {package}")))
+        .map_err(|problem| format!("{problem}; the tests need {package}: install it, and run them again"))
 }
 
 /// What rustup lists as installed for the toolchain of this folder, or `None` without rustup.

@@ -1,4 +1,4 @@
-//! Everything that draws new cases, in turn and for as long as one likes; the sums go to docs/scoreboard.md.
+//! The thorough suite: every case of the sampled tests, then new cases for a given time. Their sums go to docs/scoreboard.md.
 //!
 //! A turn is a few minutes: simulated schedules, images of disks after power cuts, flipped bits, and one fuzz target. Each
 //! draws from seeds that were never used before. What is found is written down and the run goes on: one bug is no reason
@@ -12,8 +12,9 @@ use crate::command::Line;
 use crate::fuzz;
 use crate::scoreboard::{Board, Row};
 
-const SIMULATE: &str = "cargo run --quiet --profile ci -p rejoin-sim -- run --keep-going --no-shrink";
-const STORE: &str = "cargo test --quiet --profile ci -p rejoin-net --test store --";
+/// The simulator, fully optimised for long runs.
+pub(crate) const SIMULATOR: &str = "cargo run --profile soak -p rejoin-sim --features planted --";
+const STORE: &str = "cargo test --quiet --test store --";
 /// The tests of the store that soak: each filter is one test.
 const CRASH: &str = "crash::a_power_cut_anywhere_loses_nothing_that_was_reported";
 const FLIP: &str = "damage::a_flipped_bit_is_never_read";
@@ -24,11 +25,19 @@ const FLIPS: u64 = 2_000;
 const FUZZ_SECONDS: u32 = 30;
 const FILE: &str = "docs/scoreboard.md";
 
+/// Runs in full what `cargo test` and CI only sample.
+pub(crate) fn all_cases(top: &Path) -> Result<(), String> {
+    Line::parse(&format!("REJOIN_FULL=1 REJOIN_SEED={} cargo test --no-fail-fast", fresh())).run(top)?;
+    let runs = ["run --schedules 100000", "members --schedules 500", "twice --seeds 200"];
+    runs.iter().try_for_each(|words| Line::parse(&format!("{SIMULATOR} {words}")).run(top))
+}
+
 /// Runs turns until the time is over, and writes the scoreboard after each.
 pub(crate) fn run(top: &Path, hours: f64) -> Result<(), String> {
     let time = Duration::try_from_secs_f64(hours * 3600.0).map_err(|_| format!("{hours} is no time"))?;
     let targets = fuzz::targets(top)?;
     fuzz::build(top)?;
+    all_cases(top)?;
     let begin = Instant::now();
     let mut board = Board::new(commit(top)?, word(top, "date -u +%Y-%m-%d")?);
     for turn in 0_usize.. {
@@ -79,7 +88,15 @@ fn commit(top: &Path) -> Result<String, String> {
 
 fn simulate(top: &Path, board: &mut Board) -> Result<(), String> {
     let (schedules, seed) = (SCHEDULES.to_string(), fresh().to_string());
-    let line = Line::parse(SIMULATE).arguments(&["--schedules", &schedules, "--seed", &seed]);
+    let line = Line::parse(SIMULATOR).arguments(&[
+        "run",
+        "--keep-going",
+        "--no-shrink",
+        "--schedules",
+        &schedules,
+        "--seed",
+        &seed,
+    ]);
     println!("==> {line}");
     let (went_well, text) = line.capture(top)?;
     let [count, events, hours] =

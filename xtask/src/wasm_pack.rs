@@ -6,8 +6,8 @@ use std::env;
 use std::fs;
 use std::path::Path;
 
+use crate::cache;
 use crate::command::Line;
-use crate::npm;
 
 const WASM_PACK: &str = "0.15.1";
 /// For a bundler, and for a page without one.
@@ -15,8 +15,7 @@ const TARGETS: [&str; 2] = ["web", "bundler"];
 
 /// Builds for both, and opens, writes and reads with what was made.
 pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let target = npm::target(top);
-    let tools = target.join("tools");
+    let tools = cache::target().join("tools");
     let path = env::var("PATH").unwrap_or_default();
     let path = format!("{}:{path}", tools.join("bin").display());
     let lock = top.join("Cargo.lock");
@@ -31,17 +30,17 @@ pub(crate) fn run(top: &Path) -> Result<(), String> {
             continue;
         }
         let line = format!("cargo install {package} --version {version} --locked --debug --root");
-        npm::start(top, &Line::parse(&line).arguments(&[&tools.display().to_string()]))?;
+        Line::parse(&line).arguments(&[&tools.display().to_string()]).run(top)?;
     }
     for name in TARGETS {
-        let out = target.join("wasm-pack").join(name);
+        let out = cache::output(top).join("wasm-pack").join(name);
         let shown = out.display().to_string();
         let build =
             format!("wasm-pack build wasm --mode no-install --target {name} --out-name rejoin --out-dir");
-        npm::start(top, &Line::parse(&build).setting("PATH", &path).arguments(&[&shown]))?;
+        Line::parse(&build).setting("PATH", &path).arguments(&[&shown]).run(top)?;
         let raw = Line::parse("node --no-warnings --experimental-wasm-modules wasm/npm/scripts/raw.mjs")
             .arguments(&[&out.join("rejoin.js").display().to_string()]);
-        npm::start(top, &raw)?;
+        raw.run(top)?;
     }
     Ok(())
 }

@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
 use crate::command::Line;
-use crate::npm;
+use crate::{cache, npm, workspace};
 
 /// Where the page is, if nobody says another place. The node listens at the next one.
 const PORT: u16 = 8018;
@@ -46,9 +46,9 @@ impl Web {
     pub(crate) fn run(&self, top: &Path) -> Result<(), String> {
         // Before minutes of building.
         self.free()?;
-        npm::package(top)?;
-        let rejoin = npm::hub(top)?.display().to_string();
-        let page = npm::target(top).join("web").display().to_string();
+        npm::build(top)?;
+        let rejoin = workspace::program(top, "rejoin")?.display().to_string();
+        let page = cache::output(top).join("web").display().to_string();
         let port = self.port.to_string();
         let mut line = Line::parse("node examples/web/run.mjs").arguments(&[&rejoin, &page, "--port", &port]);
         if self.host {

@@ -9,10 +9,10 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { promisify } from "node:util";
 
-/** The command; `cargo xtask browser` says where it is. */
+/** The command; `cargo xtask npm-test` says where it is. */
 export function program() {
   const path = process.env.REJOIN;
-  assert.ok(path !== undefined && existsSync(path), "REJOIN has to say where the command is: `cargo xtask browser` does");
+  assert.ok(path !== undefined && existsSync(path), "REJOIN has to say where the command is: `cargo xtask npm-test` does");
   return path;
 }
 

@@ -1,5 +1,5 @@
 // Takes the pictures of the board that its pages show, and the icons of the page: `REJOIN=PATH node browser/pictures.mjs`, after
-// `cargo xtask browser`. With SHOTS=FOLDER also one of each state, on a desk and on a phone, light and dark.
+// `cargo xtask npm-test`. With SHOTS=FOLDER also one of each state, on a desk and on a phone, light and dark.
 import { mkdir, readFile } from "node:fs/promises";
 
 import { Served, add, card, equal, grip, person, says } from "./board.mjs";

@@ -128,7 +128,7 @@ test("what was done is copied as a test that passes by itself", async (t) => {
     assert.ok(script.includes(line), `${line}\n${script}`);
   }
   assert.match(script, /await run\(\d+\);/);
-  const place = await mkdtemp(new URL("same/playground-", PACKAGE).pathname);
+  const place = await mkdtemp(new URL("scratch-", PACKAGE).pathname);
   t.after(() => rm(place, { recursive: true }));
   await writeFile(`${place}/it.test.ts`, script);
   const strict = ["--noEmit", "--strict", "--noUncheckedIndexedAccess", "--module", "nodenext", "--target", "es2022", "--types", "node"];

@@ -3,18 +3,20 @@ import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFile, readdir, rm, writeFile } from "node:fs/promises";
 import { createServer } from "node:http";
+import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
+import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
-
-import webpack from "webpack";
 
 import { launch, profile } from "../browser/harness.mjs";
 
 /** What the app loads one after the other: the three parts of the first module, documents, the network. */
 const MODULES = 5;
 const run = promisify(execFile);
-const folder = new URL("./", import.meta.url);
+assert.ok(process.env.APP, "APP must name a copy of this folder with the tarballs installed: `cargo xtask npm-test` makes one");
+const folder = pathToFileURL(`${process.env.APP}/`);
+const webpack = createRequire(folder)("webpack");
 const TYPES = { js: "text/javascript", wasm: "application/wasm", html: "text/html" };
 const tool = (name, ...words) => run(new URL(`node_modules/.bin/${name}`, folder).pathname, words, { cwd: folder });
 const NEXT_ENV = { ...process.env, NEXT_TELEMETRY_DISABLED: "1" };

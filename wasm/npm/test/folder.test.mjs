@@ -49,7 +49,7 @@ test("of many who open a folder at once one gets it, also when the last process 
   assert.equal((await readdir(path)).filter((name) => name.startsWith("lock")).length, 1);
 });
 
-test("a process that was killed is told from another one that has its number by now", { skip: !existsSync("/proc/self/stat") }, async (t) => {
+test("a process that was killed is told from another one that has its number by now", { skip: !process.env.CI && !existsSync("/proc/self/stat") }, async (t) => {
   const path = await folder(t);
   await killed(path);
   // Node as the first process of a container has the same number each time: it never opened its folder again.

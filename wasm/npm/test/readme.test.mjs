@@ -18,7 +18,7 @@ test("what the README shows works, word for word", async (t) => {
   ];
   assert.equal(blocks.length, printed.length);
   // In this package, so that it is found by its own name.
-  const folder = await mkdtemp(new URL("../same/readme-", import.meta.url).pathname);
+  const folder = await mkdtemp(new URL("../scratch-", import.meta.url).pathname);
   t.after(() => rm(folder, { recursive: true }));
   for (const [at, block] of blocks.entries()) {
     await writeFile(`${folder}/${at}.mjs`, block);

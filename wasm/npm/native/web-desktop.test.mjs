@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 
-import { Served, add, card, equal, grip, person } from "./board.mjs";
+import { Served, add, card, equal, grip, person } from "../browser/board.mjs";
 
 const TOP = new URL("../../../", import.meta.url).pathname;
 
@@ -15,7 +15,7 @@ class Hand {
   #answers;
 
   static async start(t, name) {
-    assert.ok(process.env.HAND, "HAND has to say how the window is started: `cargo xtask browser` does");
+    assert.ok(process.env.HAND, "HAND has to say how the window is started: `cargo xtask test native` does");
     const hand = new Hand();
     const [program, ...words] = process.env.HAND.split(" ");
     hand.#child = spawn(program, [...words, "--name", name], { cwd: TOP, stdio: ["pipe", "pipe", "inherit"] });

@@ -1,39 +1,20 @@
-//! A crate of a stranger: depends on `rejoin` by path, holds the quick start of README.md word for word, and is built and
-//! run away from the workspace.
+//! The Rust program of the README, run as three processes.
 //!
-//! The quick start waits for two more devices, so it is run as three processes: the first begins a board, the others join
-//! with the ticket that it prints. Every one of them has to see all likes and both others, and to end well when it is
-//! interrupted. The lock file is that of the workspace, so the versions are those that everything else was tested with,
-//! and nothing is asked of a registry.
+//! The first creates a board, and the others join with the ticket that it prints. Each must see all likes and both
+//! others, and exit with success when it is interrupted.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::command::by_hand;
+use crate::{cache, files};
 
 /// How the quick start begins.
 const BEGIN: &str = "use std::time::Duration;";
-/// What its code and no other crate needs; versions are those of the lock file.
-const MANIFEST: &str = "\
-[package]
-name = \"fresh\"
-version = \"0.0.0\"
-edition = \"2024\"
-
-[dependencies]
-rejoin = { path = \"{top}\" }
-serde = { version = \"1\", features = [\"derive\"] }
-tokio = { version = \"1\", features = [\"macros\", \"rt-multi-thread\", \"signal\"] }
-
-# Nobody debugs it, and without this it would take a gigabyte.
-[profile.dev]
-debug = false
-";
 const PATIENCE: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(20);
 /// Each of three adds three.
@@ -42,17 +23,19 @@ const ONLINE: &str = "online: 2";
 /// Lines that wait to be read.
 const LINES: usize = 1000;
 
-/// Makes the crate, builds it, runs it.
-pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let target =
-        std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| top.join("target"), PathBuf::from).join("fresh");
-    let folder = std::env::temp_dir().join(format!("rejoin-fresh-{}", std::process::id()));
-    let outcome = make(top, &folder)
-        .and_then(|()| build(&folder, &target))
-        .and_then(|program| together(&program, &folder));
-    // What is left in the folder for temporary files is the system's to remove.
-    let _ = fs::remove_dir_all(&folder);
-    outcome
+/// Runs the built program in empty folders.
+pub(crate) fn run(program: &Path) -> Result<(), String> {
+    let folder = cache::target().join("quick-start");
+    files::remove(&folder)?;
+    together(program, &folder)
+}
+
+/// The program's source code.
+pub(crate) fn source(top: &Path) -> Result<String, String> {
+    let readme = files::read_text(&top.join("README.md"))?;
+    Ok(quick_start(&readme)
+        .ok_or(format!("README.md has no block of code that begins with `{BEGIN}`"))?
+        .to_owned())
 }
 
 /// The quick start: the block of code in a README that begins as it does.
@@ -60,52 +43,6 @@ fn quick_start(readme: &str) -> Option<&str> {
     let (_, behind) = readme.split_once(&format!("\n{BEGIN}"))?;
     let code = &readme[readme.len() - behind.len() - BEGIN.len()..];
     Some(&code[..code.find("\n```")? + 1])
-}
-
-fn make(top: &Path, folder: &Path) -> Result<(), String> {
-    let cannot = |error: std::io::Error| format!("cannot make a crate in {}: {error}", folder.display());
-    let readme = fs::read_to_string(top.join("README.md")).map_err(cannot)?;
-    let code =
-        quick_start(&readme).ok_or(format!("README.md has no block of code that begins with `{BEGIN}`"))?;
-    let whole = fs::canonicalize(top).map_err(cannot)?;
-    fs::create_dir_all(folder.join("src")).map_err(cannot)?;
-    let manifest = MANIFEST.replace("{top}", &whole.display().to_string());
-    fs::write(folder.join("Cargo.toml"), manifest).map_err(cannot)?;
-    fs::write(folder.join("src/main.rs"), code).map_err(cannot)?;
-    for file in ["Cargo.lock", "rust-toolchain.toml"] {
-        fs::copy(top.join(file), folder.join(file)).map_err(cannot)?;
-    }
-    Ok(())
-}
-
-/// Builds it; says how many crates that took, and how long.
-fn build(folder: &Path, target: &Path) -> Result<PathBuf, String> {
-    let begin = Instant::now();
-    let mut command = Command::new("cargo");
-    command.args(["build", "--offline", "--message-format", "json-render-diagnostics"]);
-    command.current_dir(folder).env("CARGO_TARGET_DIR", target).stderr(Stdio::inherit());
-    by_hand(&mut command);
-    let output = command.output().map_err(|error| format!("cannot start cargo: {error}"))?;
-    if !output.status.success() {
-        return Err(format!(
-            "the quick start of README.md does not build as a crate of its own ({})",
-            output.status
-        ));
-    }
-    let messages = String::from_utf8_lossy(&output.stdout);
-    let (all, compiled) = crates(&messages);
-    let seconds = begin.elapsed().as_secs_f64();
-    println!("fresh crate: {all} crates, {compiled} of them compiled now, {seconds:.1} s");
-    Ok(target.join("debug/fresh"))
-}
-
-/// How many crates cargo's messages name, and how many of them were not there already.
-fn crates(messages: &str) -> (usize, usize) {
-    let is_crate = |line: &&str| {
-        line.contains("\"reason\":\"compiler-artifact\"") && !line.contains("\"kind\":[\"custom-build\"]")
-    };
-    let all: Vec<&str> = messages.lines().filter(is_crate).collect();
-    (all.len(), all.iter().filter(|line| line.contains("\"fresh\":false")).count())
 }
 
 /// Runs three of them until they agree.
@@ -216,14 +153,5 @@ mod tests {
         );
         assert_eq!(quick_start(&readme), Some(format!("{BEGIN}\nfn main() {{}}\n").as_str()));
         assert_eq!(quick_start("# Title\n"), None);
-    }
-
-    #[test]
-    fn crates_are_counted_without_their_build_scripts() {
-        let messages = "{\"reason\":\"compiler-artifact\",\"kind\":[\"lib\"],\"fresh\":false}\n\
-                        {\"reason\":\"compiler-artifact\",\"kind\":[\"lib\"],\"fresh\":true}\n\
-                        {\"reason\":\"compiler-artifact\",\"kind\":[\"custom-build\"],\"fresh\":false}\n\
-                        {\"reason\":\"build-finished\",\"success\":true}\n";
-        assert_eq!(crates(messages), (2, 1));
     }
 }

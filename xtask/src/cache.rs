@@ -1,0 +1,125 @@
+//! The build folder outside the checkout. It survives a run, and may be deleted between runs.
+//!
+//! Cargo judges a source file by its time and its path within the workspace. That is wrong for a folder that several
+//! checkouts share, so the cache records which one built last.
+
+use std::env;
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+
+use crate::command::Line;
+use crate::files::{self, cannot};
+
+/// A cache that is larger at the start of a command is emptied.
+const LIMIT_BYTES: u64 = 30_000_000_000;
+
+/// `$XDG_CACHE_HOME/rejoin`, or `~/.cache/rejoin`.
+pub(crate) fn folder() -> PathBuf {
+    let chosen = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
+    chosen.or_else(|| Some(env::home_dir()?.join(".cache"))).unwrap_or_else(env::temp_dir).join("rejoin")
+}
+
+/// Cargo's target folder for every command that xtask starts.
+pub(crate) fn target() -> PathBuf {
+    folder().join("target")
+}
+
+/// The copy of the checkout in which CI runs. Its fixed path lets a fresh clone reuse incremental builds.
+pub(crate) fn source() -> PathBuf {
+    folder().join("source")
+}
+
+/// Where packages and pages go: the target folder of the checkout.
+pub(crate) fn output(top: &Path) -> PathBuf {
+    top.join(env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
+}
+
+/// Prepares the cache for builds of `source`. Other commands wait until the returned lock is dropped.
+pub(crate) fn lock(top: &Path, source: &Path) -> Result<File, String> {
+    files::create_folder(&folder())?;
+    let path = folder().join("lock");
+    let lock = File::create(&path).map_err(cannot("create", &path))?;
+    if lock.try_lock().is_err() {
+        eprintln!("waiting for another xtask that uses {}", folder().display());
+        lock.lock().map_err(cannot("lock", &path))?;
+    }
+    prepare(&target(), &Line::parse("rustc -vV").output(top)?, source, LIMIT_BYTES)?;
+    Ok(lock)
+}
+
+fn prepare(target: &Path, compiler: &str, source: &Path, limit: u64) -> Result<(), String> {
+    let size = |file: &PathBuf| fs::symlink_metadata(target.join(file)).map_or(0, |found| found.len());
+    let built = files::tree(target);
+    let source = source.as_os_str().as_encoded_bytes();
+    if !files::holds(&target.join("compiler"), compiler) || built.iter().map(size).sum::<u64>() > limit {
+        eprintln!("starting with an empty cache in {}", target.display());
+        files::remove(target)?;
+    } else if !files::holds(&target.join("source"), source) {
+        let ours = built.iter().filter(|file| is_own_fingerprint(file));
+        ours.into_iter().try_for_each(|file| files::remove(&target.join(file)))?;
+    }
+    files::write(&target.join("compiler"), compiler)?;
+    files::write(&target.join("source"), source)
+}
+
+/// Whether cargo uses this file to remember that a package of this repository is up to date.
+fn is_own_fingerprint(file: &Path) -> bool {
+    let package =
+        file.iter().skip_while(|part| *part != ".fingerprint").nth(1).and_then(|name| name.to_str());
+    package.is_some_and(|name| name.starts_with("rejoin") || name.starts_with("xtask"))
+}
+
+/// A git command for a scratch repository whose work tree is the current folder. The checkout's own stays untouched.
+pub(crate) fn git(repository: &Path, words: &str) -> Line {
+    let line = Line::parse(&format!("git --git-dir={{repository}} --work-tree=. {words}"));
+    line.fill("repository", repository).setting("GIT_CONFIG_GLOBAL", "/dev/null")
+}
+
+/// Copies the files that git does not ignore to [`source`].
+pub(crate) fn copy_checkout(top: &Path) -> Result<(), String> {
+    let empty = target().join("empty.git");
+    git(&empty, "init --quiet").output(top)?;
+    let listed = git(&empty, "ls-files -z --others --exclude-standard").output(top)?;
+    let listed = listed.split('\0').map(PathBuf::from).filter(|file| top.join(file).is_file());
+    files::mirror(top, &listed.collect(), &source())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::UNIX_EPOCH;
+
+    use super::*;
+
+    /// Without [`prepare`], cargo runs the first checkout's program in the second, whose files are older than the build.
+    #[test]
+    fn a_second_checkout_gets_its_own_code() {
+        let folder = tempfile::tempdir().unwrap();
+        let target = folder.path().join("target");
+        for name in ["first", "second"] {
+            let (top, main) = (folder.path().join(name), format!("fn main() {{ print!(\"{name}\") }}"));
+            files::write(&top.join("Cargo.toml"), "package = { name = 'rejoin', edition = '2024' }").unwrap();
+            files::write(&top.join("src/main.rs"), main).unwrap();
+            File::open(top.join("src/main.rs")).unwrap().set_modified(UNIX_EPOCH).unwrap();
+            prepare(&target, "rustc", &top, u64::MAX).unwrap();
+            assert_eq!(
+                Line::parse("cargo run --quiet --target-dir").path(&target).output(&top).unwrap(),
+                name
+            );
+        }
+    }
+
+    #[test]
+    fn dependencies_stay_until_the_compiler_changes_or_the_limit_is_passed() {
+        let folder = tempfile::tempdir().unwrap();
+        let built = folder.path().join("debug/.fingerprint/serde-1/lib-serde");
+        let survives = |compiler, source, limit| {
+            files::write(&built, [0; 100]).unwrap();
+            prepare(folder.path(), compiler, Path::new(source), limit).unwrap();
+            built.exists()
+        };
+        assert!(!survives("1.95", "a", 1000), "of an unknown compiler");
+        assert!(survives("1.95", "b", 1000));
+        assert!(!survives("1.96", "b", 1000));
+        assert!(!survives("1.96", "b", 99));
+    }
+}

@@ -1,0 +1,86 @@
+//! Uses the packages outside the checkout, as their users do: the crates, the archive, and the crate from a git address.
+
+use std::path::Path;
+
+use crate::command::Line;
+use crate::{cache, dist, files, quick_start, workspace};
+
+/// What the README's program needs beside rejoin.
+const DEPENDENCIES: &str = r#"
+serde = { version = "1", features = ["derive"] }
+tokio = { version = "1", features = ["macros", "rt-multi-thread", "signal"] }
+"#;
+
+pub(crate) fn run(top: &Path) -> Result<(), String> {
+    let folder = cache::target().join("install");
+    let packages = folder.join("packages");
+    files::remove(&packages)?;
+    dist::crates(top, &packages)?;
+    from_crates(top, &packages, &folder.join("crates"))?;
+    from_git(top, &packages.join("rejoin.git"), &folder.join("git"))?;
+
+    let archive = dist::archive(top, &workspace::program(top, "rejoin")?, &packages)?;
+    Line::parse("tar --strip-components 1 -xzf").path(archive).run(&packages)?;
+    let commands = [packages.join("rejoin"), folder.join("crates/target/debug/rejoin")];
+    Line::of(&commands[0], "demo --rows 900 --edits 400 --seconds 2.5").run(&packages)?;
+    Line::parse("bash tests/released/two-builds.sh").path(&commands[0]).path(&commands[1]).run(top)
+}
+
+/// Builds the README's program and the command from the packed crates alone.
+fn from_crates(top: &Path, packages: &Path, app: &Path) -> Result<(), String> {
+    let version = dist::version(top)?;
+    let mut rest =
+        String::from("members = ['rejoin-cli']\ndefault-members = ['.', 'rejoin-cli']\n[patch.crates-io]\n");
+    for name in dist::CRATES {
+        Line::parse(&format!("tar -xzf {name}-{version}.crate")).run(packages)?;
+        // All files of a crate have one fixed time, which would hide changes from cargo.
+        let unpacked = packages.join(format!("{name}-{version}"));
+        files::mirror(&unpacked, &files::tree(&unpacked), &app.join(name))?;
+        rest += &format!("{name} = {{ path = '{name}' }}\n");
+    }
+    build_and_run(top, app, &format!("'{version}'"), &rest)
+}
+
+/// Commits the checkout to a scratch repository, and builds the README's program from its address.
+fn from_git(top: &Path, repository: &Path, app: &Path) -> Result<(), String> {
+    // With a fixed date, equal files give an equal commit, which cargo has built before.
+    const DATE: &str = "2026-01-01T00:00:00Z";
+    let commit = "-c user.name=xtask -c user.email=xtask@example.org commit --quiet --message snapshot";
+    for words in ["init --quiet --initial-branch=main", "add --all", commit] {
+        cache::git(repository, words)
+            .setting("GIT_AUTHOR_DATE", DATE)
+            .setting("GIT_COMMITTER_DATE", DATE)
+            .run(top)?;
+    }
+    build_and_run(top, app, &format!("{{ git = 'file://{}' }}", repository.display()), "")
+}
+
+fn build_and_run(top: &Path, app: &Path, rejoin: &str, workspace: &str) -> Result<(), String> {
+    let profile = dev_profile(&files::read_text(&top.join("Cargo.toml"))?);
+    let package = "[package]\nname = 'board'\nedition = '2024'";
+    let manifest = format!(
+        "{package}\n[dependencies]\nrejoin = {rejoin}{DEPENDENCIES}[workspace]\n{workspace}{profile}"
+    );
+    files::write(&app.join("Cargo.toml"), manifest)?;
+    files::write(&app.join("src/main.rs"), quick_start::source(top)?)?;
+    for file in ["Cargo.lock", "rust-toolchain.toml"] {
+        files::copy(&top.join(file), &app.join(file))?;
+    }
+    // The build folder is shared. The target folder is not, or this command would replace the tested one.
+    Line::parse("cargo build --target-dir target")
+        .setting("CARGO_BUILD_BUILD_DIR", cache::target())
+        .run(app)?;
+    quick_start::run(&app.join("target/debug/board"))
+}
+
+/// The workspace's dev profile, so that dependencies are reused. The crates that must be built again are not optimised.
+fn dev_profile(manifest: &str) -> String {
+    let mut is_dev = false;
+    let lines = manifest.split_inclusive('\n').filter(|line| {
+        if line.starts_with('[') {
+            is_dev = line.starts_with("[profile.dev");
+        }
+        is_dev && !line.starts_with("rejoin") && !line.starts_with("automerge")
+    });
+    lines.collect()
+}

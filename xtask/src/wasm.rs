@@ -1,0 +1,101 @@
+//! The WebAssembly modules: compiled, bound to JavaScript, and made small.
+
+use std::path::{Path, PathBuf};
+
+use crate::command::{Line, run};
+use crate::{cache, files};
+
+/// What Rust compiles to by default and what browsers have had for years; `--all-features` would make a module that some refuse.
+const FEATURES: &str = "--enable-bulk-memory --enable-bulk-memory-opt --enable-sign-ext --enable-mutable-globals \
+     --enable-nontrapping-float-to-int --enable-reference-types --enable-multivalue";
+/// What makes a module small in gzip. The lowest kilobyte of memory is the end of a stack of a megabyte, which nobody addresses from
+/// below. By their names functions lie beside those that are much like them, other instances of one above all, where gzip sees it; for
+/// the same reason they are not made one with their only caller.
+const SMALL: &str = "-Oz --flatten --rereloop -Oz -Oz --one-caller-inline-max-function-size=0 --low-memory-unused \
+     --reorder-functions-by-name --strip-debug --strip-producers --strip-target-features";
+
+/// Functions stay functions though only one place calls them, unless they are small: what a page does later can be told from what it
+/// does at once only then. LLVM would take in whatever costs less than 15,000, at 5 an instruction. The other prices keep the old ratio.
+/// And the linker notes who uses which constants, since those are split too.
+const APART: &str = "-Cllvm-args=-inline-instr-cost=100 -Cllvm-args=-inline-call-penalty=500 -Cllvm-args=-inline-threshold=100 \
+     -Clink-arg=--emit-relocs";
+
+/// Flags of the compiler for modules alone, not for what runs while they are built.
+const FLAGS: &str = "CARGO_TARGET_WASM32_UNKNOWN_UNKNOWN_RUSTFLAGS";
+
+/// The hash that signatures need as a loop, and not written out eighty times.
+const COMPACT: &str = "--cfg sha2_backend_soft=\"compact\"";
+
+/// Each module is built alone. Together they would share features, and the entry would contain Automerge and libp2p.
+pub(crate) struct Module {
+    package: &'static str,
+    /// Built in the dev profile, with assertions.
+    is_test: bool,
+    features: &'static str,
+    /// The stem of its file name.
+    name: &'static str,
+    /// Compiler flags for its own crate.
+    flags: &'static str,
+}
+
+pub(crate) const ENTRY: Module = Module { flags: APART, ..Module::new("rejoin-wasm", "rejoin") };
+pub(crate) const DOCUMENT: Module = Module::new("rejoin-document", "document");
+pub(crate) const NETWORK: Module = Module::new("rejoin-network", "network");
+pub(crate) const WEBRTC: Module = Module { features: "webrtc", ..NETWORK };
+pub(crate) const SIMULATOR: Module = Module { is_test: true, ..Module::new("rejoin-same", "rejoin") };
+
+impl Module {
+    const fn new(package: &'static str, name: &'static str) -> Self {
+        Self { package, is_test: false, features: "", name, flags: "" }
+    }
+
+    /// Compiles the module, and writes it with its JavaScript into `folder`.
+    pub(crate) fn build(&self, top: &Path, folder: &Path) -> Result<(), String> {
+        let Self { package, features, name, flags, .. } = self;
+        let profile = if self.is_test { "dev" } else { "wasm" };
+        let selection = format!("-p {package} --features={features} --profile {profile}");
+        Line::parse(&format!("cargo rustc --locked {selection} --target wasm32-unknown-unknown -- {flags}"))
+            .setting(FLAGS, format!("{} {COMPACT}", without_paths(top)?))
+            .run(top)?;
+        binder("bind").path(self.linked()).path(folder).path(name).run(top)
+    }
+
+    /// The file that cargo links.
+    pub(crate) fn linked(&self) -> PathBuf {
+        let profile = if self.is_test { "debug" } else { "wasm" };
+        cache::target()
+            .join(format!("wasm32-unknown-unknown/{profile}/{}.wasm", self.package.replace('-', "_")))
+    }
+}
+
+/// A command of the tool in `wasm/bind`.
+pub(crate) fn binder(command: &str) -> Line {
+    let line = Line::parse("cargo run --quiet --locked --manifest-path wasm/bind/Cargo.toml --target-dir");
+    line.path(cache::target().join("bind")).arguments(&["--", command])
+}
+
+/// Runs `wasm-opt` on a module of the npm package. Reuses the last result if module, flags and tool are unchanged.
+pub(crate) fn shrink(package: &Path, module: &str) -> Result<(), String> {
+    let command = format!("npx wasm-opt {SMALL} {FEATURES} {module} -o {module}");
+    let (file, result) = (package.join(module), cache::target().join("wasm-opt").join(module));
+    let tool = files::read(&package.join("node_modules/binaryen/package.json"))?;
+    let inputs = [command.as_bytes(), &tool, &files::read(&file)?].concat();
+    let last_inputs = result.with_extension("inputs");
+    if files::holds(&last_inputs, &inputs) && result.exists() {
+        return files::copy(&result, &file);
+    }
+    files::remove(&last_inputs)?;
+    run(package, &command)?;
+    files::copy(&file, &result)?;
+    files::write(&last_inputs, inputs)
+}
+
+/// Flags that keep this machine's paths out of panic messages. The paths are private, and take space.
+fn without_paths(top: &Path) -> Result<String, String> {
+    run(top, "cargo fetch --quiet --locked --target wasm32-unknown-unknown")?;
+    let home = std::env::var_os("CARGO_HOME").map(PathBuf::from);
+    let home = home.or_else(|| Some(std::env::home_dir()?.join(".cargo"))).unwrap_or_default();
+    let registries = files::entries(&home.join("registry/src"));
+    let flags = registries.iter().map(|folder| format!("--remap-path-prefix={}/=", folder.display()));
+    Ok(flags.collect::<Vec<_>>().join(" "))
+}
