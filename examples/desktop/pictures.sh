@@ -3,8 +3,8 @@
 # word. Needs, of Debian, xvfb, xdotool, imagemagick and libgl1-mesa-dri. Where there is a program built already: PROGRAM=PATH.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
-tests=(cargo test --quiet --profile ci -p rejoin-desktop --test hand)
-program=${PROGRAM:-target/ci/rejoin-desktop}
+tests=(cargo test --quiet -p rejoin-desktop --test hand)
+program=${PROGRAM:-target/debug/rejoin-desktop}
 # With its tests cargo builds the program too, of the same crates.
 [[ -v PROGRAM ]] || "${tests[@]}" --no-run
 shots=$(mktemp -d)

@@ -1,7 +1,7 @@
 //! A hand for tests of other programs: the real window over a real node, without a screen, told line by line what to do.
 //!
 //! ```console
-//! $ cargo test --profile ci -p rejoin-desktop --test hand -- --name Ada
+//! $ cargo test -p rejoin-desktop --test hand -- --name Ada
 //! ticket
 //! {"ok":true,"said":"rejoin:aeaq..."}
 //! write New card in To do = Buy milk
