@@ -8,7 +8,7 @@ use crate::{cache, files};
 /// What Rust compiles to by default and what browsers have had for years; `--all-features` would make a module that some refuse.
 const FEATURES: &str = "--enable-bulk-memory --enable-bulk-memory-opt --enable-sign-ext --enable-mutable-globals \
      --enable-nontrapping-float-to-int --enable-reference-types --enable-multivalue";
-/// What makes a module small in gzip. The lowest kilobyte of memory is the end of a stack of a megabyte, which nobody addresses from
+/// What makes a module small in gzip. The lowest kilobyte of memory is the end of a stack of a megabyte, which no code addresses from
 /// below. By their names functions lie beside those that are much like them, other instances of one above all, where gzip sees it; for
 /// the same reason they are not made one with their only caller.
 const SMALL: &str = "-Oz --flatten --rereloop -Oz -Oz --one-caller-inline-max-function-size=0 --low-memory-unused \

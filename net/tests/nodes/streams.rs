@@ -216,7 +216,7 @@ async fn a_receipt_that_came_before_anybody_asked_counts() {
     ada.add(1);
     equal(&[&ada, &bo]).await;
     let dot = ada.add(1);
-    sleep(Duration::from_secs(2)).await;
+    ada.until("the receipt arrives", |_| !ada.replica.holders(dot).is_empty()).await;
     assert_eq!(ada.replica.confirmed(dot, 1, PATIENCE).await, Ok(()));
     // Closed, there is nobody to wait for.
     bo.close().await;
