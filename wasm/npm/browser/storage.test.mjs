@@ -152,7 +152,7 @@ test("a database that Chromium finds damaged and deletes is told of, however you
     const folder = await navigator.storage.getDirectory();
     const file = await (await folder.getFileHandle(encodeURIComponent("rejoin test-0"))).getFile();
     return JSON.parse(await file.text()).spaces[board.$.id][1] === 1;
-  })()`);
+  })().catch(() => false)`); // Reading fails while the page replaces the file.
   await kill(first.browser);
   const files = join(folder, "Default", "IndexedDB");
   const [database] = (await readdir(files)).filter((name) => name.endsWith(".leveldb"));

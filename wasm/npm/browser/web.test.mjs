@@ -105,6 +105,17 @@ test("people see who is here, at which card, and where in the note", async (t) =
   for (const page of [ada, bo]) assert.equal(await text(page, "#toast"), "", "nothing went wrong that is worth a word");
 });
 
+/** Waits until a key or a value in the board's IndexedDB contains a text. */
+function stored(page, ...wanted) {
+  return page.waitForFunction(async (store, method, text) => {
+    const result = (request) => new Promise((resolve) => (request.onsuccess = () => resolve(request.result)));
+    const database = await result(indexedDB.open("rejoin board"));
+    const all = await result(database.transaction(store).objectStore(store)[method]());
+    database.close();
+    return all.flat().some((it) => (it.byteLength === undefined ? String(it) : new TextDecoder().decode(it)).includes(text));
+  }, { polling: 100 }, ...wanted);
+}
+
 test("without its server and without a network the page loads, and goes on", async (t) => {
   const served = await Served.start(t);
   const page = await person(t, served.address);
@@ -116,13 +127,7 @@ test("without its server and without a network the page loads, and goes on", asy
   assert.deepEqual(installabilityErrors, [], "it can be installed");
   assert.match(await served.beside(), /another board may run there; say another one with --port/);
   // What others have is remembered half a second later: then it is not said to be on this device alone.
-  await page.waitForFunction(async () => {
-    const result = (request) => new Promise((resolve) => (request.onsuccess = () => resolve(request.result)));
-    const database = await result(indexedDB.open("rejoin board"));
-    const facts = await result(database.transaction("facts").objectStore("facts").getAllKeys());
-    database.close();
-    return facts.some(([, name]) => name === "elsewhere");
-  }, { polling: 100 });
+  await stored(page, "facts", "getAllKeys", "elsewhere");
   assert.equal(await served.stop(), 0, "Ctrl-C ends the page and the node");
   for (const [count, title] of [[1, "Written without a server"], [2, "And once more"]]) {
     await page.reload();
@@ -130,6 +135,8 @@ test("without its server and without a network the page loads, and goes on", asy
     if (count === 1) await page.waitForFunction("state.textContent.endsWith('is on another device too')");
     await add(page, "done", title);
     await page.waitForFunction(`document.querySelectorAll(".card").length === ${count + 1}`);
+    // A card shows before it is stored, and a reload in between loses it.
+    await stored(page, "records", "getAll", title);
   }
   assert.match(await text(page, "#state"), /2 changes only on this device$/, "each card is one");
 });
