@@ -1,7 +1,9 @@
-//! Runs steps in their lanes and times them. Once the first step has passed, all others run, so one run shows every failure.
+//! Runs steps in their lanes and times them. If the first step passes, all others run, so one run shows every failure.
 
 use std::path::Path;
-use std::sync::Mutex;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, mpsc};
 use std::time::Instant;
 use std::{env, thread};
 
@@ -62,26 +64,31 @@ fn cpu_seconds(times: &str) -> f64 {
 fn all(steps: &[&Step], start: impl Fn(&Step) -> Result<f64, String> + Sync) -> Result<(), String> {
     let (begin, finished) = (Instant::now(), Mutex::new(Vec::<Finished>::new()));
     let finished = || finished.lock().expect("no lane panics while it holds the lock");
-    let run_lane = |lane| {
-        for step in steps.iter().filter(|step| step.lane == lane) {
-            println!("\n=== {}: {}", step.name, step.about);
-            let begin = Instant::now();
-            let (outcome, seconds) = (start(step), begin.elapsed().as_secs_f64());
-            println!(
-                "=== {}: {} after {seconds:.0} s",
-                step.name,
-                if outcome.is_ok() { "ok" } else { "FAILED" }
-            );
-            finished().push(Finished { name: step.name, seconds, outcome });
+    let lane = |lane| steps.iter().copied().filter(move |step| step.lane == lane);
+    let is_stopped = AtomicBool::new(false);
+    let run = |step: &Step| {
+        if is_stopped.load(Relaxed) {
+            return;
         }
+        println!("\n=== {}: {}", step.name, step.about);
+        let begin = Instant::now();
+        let (outcome, seconds) = (start(step), begin.elapsed().as_secs_f64());
+        println!("=== {}: {} after {seconds:.0} s", step.name, if outcome.is_ok() { "ok" } else { "FAILED" });
+        is_stopped.fetch_or(step.lane == Lane::First && outcome.is_err(), Relaxed);
+        finished().push(Finished { name: step.name, seconds, outcome });
     };
-    run_lane(Lane::First);
-    if finished().iter().all(|step| step.outcome.is_ok()) {
-        thread::scope(|scope| {
-            scope.spawn(|| run_lane(Lane::Background));
-            run_lane(Lane::Foreground);
+    let (building, built) = mpsc::channel::<()>();
+    thread::scope(|scope| {
+        scope.spawn(|| {
+            lane(Lane::Background).take(1).for_each(run);
+            drop(building);
+            lane(Lane::Background).skip(1).for_each(run);
         });
-    }
+        lane(Lane::First).chain(lane(Lane::Foreground)).for_each(run);
+        // Returns when the sender is dropped.
+        let _ = built.recv();
+        lane(Lane::Package).for_each(run);
+    });
     report(&finished(), steps.len(), begin.elapsed().as_secs_f64())
 }
 
@@ -116,9 +123,11 @@ mod tests {
     }
 
     #[test]
-    fn every_step_runs_and_the_readme_command_is_first() {
+    fn every_step_runs_after_those_that_it_needs() {
         let (result, started) = with_failure("");
-        assert_eq!((result, started[0], started.len()), (Ok(()), "test", steps::ALL.len()));
+        assert_eq!((result, started.len()), (Ok(()), steps::ALL.len()));
+        let place = |name| started.iter().position(|started| *started == name);
+        assert!(place("test") < place("workspace") && place("npm") < place("node"));
     }
 
     #[test]
@@ -126,7 +135,7 @@ mod tests {
         for Step { name, .. } in steps::ALL {
             assert!(with_failure(name).0.unwrap_err().ends_with(&format!("`cargo xtask test {name}`")));
         }
-        assert_eq!(with_failure("test").1, ["test"]);
+        assert!(!with_failure("test").1.contains(&"workspace"));
     }
 
     #[test]

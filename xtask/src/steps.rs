@@ -12,10 +12,12 @@ pub(crate) const SEED: &str = "REJOIN_COMMIT_SEED";
 /// When a step runs. Steps of one lane run in the order of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
-    /// Before all others, alone.
+    /// Begins the foreground. If it fails, no further step starts.
     First,
     /// Steps with real processes and timeouts. They often wait.
     Foreground,
+    /// Ends the foreground, once the first background step has built the npm package.
+    Package,
     /// Steps that only compute. They run beside the foreground, at the lowest priority.
     Background,
 }
@@ -29,18 +31,18 @@ pub(crate) struct Step {
 
 #[rustfmt::skip]
 pub(crate) const ALL: &[Step] = {
-    use Lane::{Background, First, Foreground};
+    use Lane::{Background, First, Foreground, Package};
     &[
         Step { name: "test",      lane: First,      work: test,                   about: "the README's test command" },
         Step { name: "workspace", lane: Foreground, work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
         Step { name: "examples",  lane: Foreground, work: workspace::examples,    about: "today's examples and the released ones" },
         Step { name: "observe",   lane: Foreground, work: observe::run,           about: "metrics and alerts, checked by promtool" },
-        Step { name: "npm",       lane: Foreground, work: npm::pack,              about: "builds and packs the npm package" },
-        Step { name: "node",      lane: Foreground, work: npm_tests::node,        about: "its types, and its tests in Node" },
-        Step { name: "browser",   lane: Foreground, work: npm_tests::browser,     about: "its tests in Chromium" },
-        Step { name: "tarball",   lane: Foreground, work: npm_tests::tarball,     about: "the installed tarball, with bundlers and released programs" },
-        Step { name: "native",    lane: Foreground, work: npm_tests::native,      about: "WebAssembly against the native simulator and desktop board" },
         Step { name: "install",   lane: Foreground, work: install::run,           about: "the crates, the archive and the git address, used from outside" },
+        Step { name: "npm",       lane: Background, work: npm::pack,              about: "builds and packs the npm package" },
+        Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "its types, and its tests in Node" },
+        Step { name: "browser",   lane: Package,    work: npm_tests::browser,     about: "its tests in Chromium" },
+        Step { name: "tarball",   lane: Package,    work: npm_tests::tarball,     about: "the installed tarball, with bundlers and released programs" },
+        Step { name: "native",    lane: Package,    work: npm_tests::native,      about: "WebAssembly against the native simulator and desktop board" },
         Step { name: "format",    lane: Background, work: format,                 about: "rustfmt" },
         Step { name: "clippy",    lane: Background, work: clippy,                 about: "lints with all features, and builds with none" },
         Step { name: "docs",      lane: Background, work: docs,                   about: "rustdoc without warnings" },

@@ -1,6 +1,8 @@
 //! Builds in the dev profile, all with the features of `cargo test`, and the programs that they produce.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::thread;
 
 use serde_json::Value;
 
@@ -75,13 +77,22 @@ pub(crate) fn examples(top: &Path) -> Result<(), String> {
     crate::quick_start::run(&cache::target().join("debug/examples/released_readme"))
 }
 
-/// Runs each program in the folder of its package, as cargo does.
+/// Runs each program in the folder of its package, as cargo does. They mostly wait, so two run at a time.
 fn run_each<'a>(top: &Path, artifacts: impl Iterator<Item = &'a Artifact>) -> Result<(), String> {
-    let mut artifacts = artifacts.peekable();
-    artifacts.peek().ok_or("cargo reported no program to run")?;
-    artifacts.try_for_each(|artifact| {
-        let package = artifact.0["manifest_path"].as_str().and_then(|manifest| Path::new(manifest).parent());
-        let program = artifact.program().ok_or(format!("{} is no program", artifact.name()))?;
-        Line::of(program, "").run(package.unwrap_or(top))
+    let artifacts: Vec<&Artifact> = artifacts.collect();
+    artifacts.first().ok_or("cargo reported no program to run")?;
+    let next = AtomicUsize::new(0);
+    let work = || {
+        while let Some(artifact) = artifacts.get(next.fetch_add(1, Ordering::Relaxed)) {
+            let package =
+                artifact.0["manifest_path"].as_str().and_then(|manifest| Path::new(manifest).parent());
+            let program = artifact.program().ok_or(format!("{} is no program", artifact.name()))?;
+            Line::of(program, "").run(package.unwrap_or(top))?;
+        }
+        Ok(())
+    };
+    thread::scope(|scope| {
+        let other = scope.spawn(work);
+        work().and(other.join().expect("running a program does not panic"))
     })
 }
