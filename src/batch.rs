@@ -11,7 +11,7 @@ use rejoin_net::replica::Storage;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::handles::{newest, successor, typed, value_of, value_over};
+use crate::handles::{newest, stored, successor, typed, value_of, value_over};
 use crate::kinds::check_first;
 use crate::once::Keyed;
 use crate::{
@@ -52,6 +52,29 @@ impl<'a, 'tx> Batch<'a, 'tx> {
             });
             self.failed = done.err();
         }
+    }
+
+    /// Makes the writes that follow count even if their values are already there.
+    ///
+    /// A forced write is a new change: it beats earlier edits and removals that this device has not received yet.
+    ///
+    /// ```
+    /// # #[tokio::main(flavor = "current_thread")] async fn main() -> rejoin::Result<()> {
+    /// # let board = rejoin::Node::memory().await?.create("board").await?;
+    /// let tags = board.set::<String>("tags");
+    /// tags.insert("red".into()).await?;
+    /// assert!(!tags.insert("red".into()).is_change());
+    /// let forced = board.batch(|batch| {
+    ///     batch.force().insert(&tags, "red".into());
+    ///     Ok(())
+    /// });
+    /// assert!(forced.is_change());
+    /// # Ok(())
+    /// # }
+    /// ```
+    pub fn force(&mut self) -> &mut Self {
+        self.transaction.force(true);
+        self
     }
 
     /// Adds to a counter.
@@ -199,15 +222,15 @@ impl<'a, 'tx> Batch<'a, 'tx> {
     pub fn push<T: Serialize + DeserializeOwned + 'static>(&mut self, list: &List<T>, value: T) {
         let mut keyed = self.keyed.take();
         self.act(list.0.in_batch(self.space), |view, tx| match &mut keyed {
-            Some(keyed) => view.push_once(tx, &keyed.next(view.object()), value_of(&value)?).map(drop),
-            None => view.push(tx, value_of(&value)?).map(drop),
+            Some(keyed) => view.push_once(tx, &keyed.next(view.object()), stored(&value)?).map(drop),
+            None => view.push(tx, stored(&value)?).map(drop),
         });
         self.keyed = keyed;
     }
 
     /// Adds an entry to a log.
     pub fn append<T: Serialize + DeserializeOwned + 'static>(&mut self, log: &Log<T>, value: T) {
-        self.act(log.0.in_batch(self.space), |view, tx| view.append(tx, value_of(&value)?).map(drop));
+        self.act(log.0.in_batch(self.space), |view, tx| view.append(tx, stored(&value)?).map(drop));
     }
 
     /// Adds a job to a queue: with what it is about, or not at all.
@@ -219,10 +242,8 @@ impl<'a, 'tx> Batch<'a, 'tx> {
     ) {
         let mut keyed = self.keyed.take();
         self.act(queue.0.in_batch(self.space), |view, tx| match &mut keyed {
-            Some(keyed) => {
-                view.push_once(tx, &keyed.next(view.object()), value_of(&value)?, &terms).map(drop)
-            }
-            None => view.push(tx, value_of(&value)?, &terms).map(drop),
+            Some(keyed) => view.push_once(tx, &keyed.next(view.object()), stored(&value)?, &terms).map(drop),
+            None => view.push(tx, stored(&value)?, &terms).map(drop),
         });
         self.keyed = keyed;
     }

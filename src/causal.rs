@@ -1,6 +1,6 @@
 //! Who has seen what: tokens that an app carries from device to device, and how they relate.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rejoin_core::{Causality, Token, VersionVector};
 
@@ -59,8 +59,18 @@ impl Space {
         Ok(self.replica().version_vector()?)
     }
 
+    /// The version at a time, by the writers' clocks. Changes that the log of recent changes lacks count as earlier.
+    pub fn version_as_of(&self, time: SystemTime) -> Result<VersionVector> {
+        Ok(self.replica().version_as_of(millis_of(time))?)
+    }
+
     /// How many changes of a version are not here: what another device shows, and this one does not yet.
     pub fn missing(&self, version: &VersionVector) -> Result<u64> {
         Ok(self.version()?.missing(version))
     }
+}
+
+/// Milliseconds since 1970.
+pub(crate) fn millis_of(time: SystemTime) -> u64 {
+    u64::try_from(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
 }

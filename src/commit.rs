@@ -5,6 +5,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use rejoin_core::Token;
+use rejoin_core::clock::Frontier;
 use rejoin_net::replica::{Replica, Written};
 
 use crate::receipts::confirmed_by;
@@ -37,11 +38,17 @@ impl<T> Commit<T> {
         self.outcome.is_ok()
     }
 
+    /// Whether anything changed. A write of values that were already there changes nothing; waiting for it waits for
+    /// the changes that wrote them.
+    pub fn is_change(&self) -> bool {
+        self.outcome.as_ref().is_ok_and(|(_, written)| written.as_ref().is_some_and(Written::is_change))
+    }
+
     /// Names the change, and all that this device had seen when it made it: whoever [has seen](crate::Space::read_after) the
-    /// token shows it. `None` when nothing was changed, or could be. Worth something once the change is on this disk.
+    /// token shows it. `None` when there was nothing to write, or writing failed. Worth something once the change is on this disk.
     pub fn token(&self) -> Option<Token> {
         let (_, written) = self.outcome.as_ref().ok()?;
-        written.as_ref().map(|written| Token::of_write(written.dot))
+        written.as_ref().map(Written::token)
     }
 
     /// Does not wait. The error is that of a change that could not be made at all.
@@ -50,13 +57,16 @@ impl<T> Commit<T> {
     }
 
     /// Waits until `others` more devices have said that the change is on theirs, however long it takes, and names it as
-    /// [`Commit::token`] does. None when nothing was changed.
+    /// [`Commit::token`] does.
     pub async fn held(self, others: usize) -> Result<Option<Token>> {
         let (_, written) = self.outcome?;
         let Some(written) = written else { return Ok(None) };
-        let dot = written.dot;
+        let (token, mut held) = (written.token(), Vec::new());
         written.saved().await?;
-        Ok(Some(Token::of_write(self.replica.held(dot, others).await?)))
+        for dot in token.dots() {
+            held.push(self.replica.held(dot, others).await?);
+        }
+        Ok(Some(Frontier::from_dots(held).into()))
     }
 
     /// Waits until the change is on this disk and `others` more devices have said that it is on theirs. When that takes
@@ -70,9 +80,11 @@ impl<T> Commit<T> {
     pub async fn confirmed_by(self, quorum: Quorum, within: Duration) -> Result<T> {
         let (value, written) = self.outcome?;
         let Some(written) = written else { return Ok(value) };
-        let dot = written.dot;
+        let token = written.token();
         written.saved().await?;
-        confirmed_by(&self.replica, dot, quorum, within).await?;
+        for dot in token.dots() {
+            confirmed_by(&self.replica, dot, quorum, within).await?;
+        }
         Ok(value)
     }
 }

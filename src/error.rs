@@ -46,6 +46,40 @@ pub enum Error {
     /// The secret of this device cannot be had.
     #[error(transparent)]
     Key(#[from] KeyError),
+    /// The data directory has spaces, and its device key is missing, damaged or replaced.
+    #[cfg(not(target_family = "wasm"))]
+    #[error(
+        "the device key {path} is {state}: put your copy of this file back. To go on without it, run `rejoin init --accept-key` \
+         (`Builder::accept_key`); the old key's rights in closed spaces are then lost", path = path.display(),
+        state = if *is_missing { "missing" } else { "damaged or replaced" }
+    )]
+    KeyLost {
+        /// The file.
+        path: PathBuf,
+        /// Whether there is no such file.
+        is_missing: bool,
+    },
+    /// A backup would replace one that holds much more.
+    #[cfg(not(target_family = "wasm"))]
+    #[error(
+        "{path} holds {before} rows of `{name}`, and the new backup would hold {now}: choose another file, or replace it \
+         with --force (`Node::backup_replacing`); nothing was changed", path = path.display()
+    )]
+    BackupShrinks {
+        /// The file.
+        path: PathBuf,
+        /// The space.
+        name: String,
+        /// Its rows in the file.
+        before: u64,
+        /// Its rows now; 0 if it is left out.
+        now: u64,
+    },
+    /// A key of [`Batch::once_with`](crate::Batch::once_with) was used with other acts.
+    #[error(
+        "the key `{0}` was used for other acts, and each try must do the same: use a new key; nothing was written"
+    )]
+    OnceDiffers(String),
     /// The file of a space cannot be opened.
     #[cfg(not(target_family = "wasm"))]
     #[error(transparent)]
@@ -195,8 +229,8 @@ pub enum Error {
     Backup(#[from] BackupError),
     /// A backup is not restored over what is there.
     #[error(
-        "the space {space} is here already ({path}): restore into another data directory, or name another space of the \
-         backup; nothing was changed", path = path.display()
+        "the space {space} is here already ({path}): restore into another data directory, or bring its deleted rows back \
+         with --into-space (`Space::restore_rows`); nothing was changed", path = path.display()
     )]
     SpaceHere {
         /// The space.

@@ -28,7 +28,7 @@ use rejoin_net::PeerId;
 use rejoin_net::replica::{Difference, Standing};
 
 use crate::changes::{key_of, value_of};
-use crate::{Result, Space};
+use crate::{Member, Result, Space};
 
 /// What is known of one object, or of one key of it.
 #[derive(Clone, Debug, PartialEq)]
@@ -156,8 +156,9 @@ impl Space {
     pub fn author_of(&self, replica: &ReplicaId) -> Result<Author> {
         let device = self.replica().device_of(replica)?;
         let (device, is_here) = device.map_or((None, false), |(device, is_here)| (Some(device), is_here));
-        let members = self.replica().members(|members, _| members.members()).unwrap_or_default();
-        let name = members.into_iter().find(|member| Some(member.device) == device).map(|member| member.name);
+        let find = |members: Vec<Member>| members.into_iter().find(|member| Some(member.device) == device);
+        let name =
+            find(self.members().get()?).or_else(|| find(self.former_members())).map(|member| member.name);
         Ok(Author { replica: *replica, device, is_here, name })
     }
 

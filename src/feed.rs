@@ -2,10 +2,11 @@
 
 use std::fmt;
 use std::ops::ControlFlow;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use rejoin_core::clock::Timestamp;
 use rejoin_core::feed::{Cursor, Origin, Record, Retention};
+use rejoin_core::history::{Recent, RowEdit};
 use rejoin_core::row::{Entry, Kind, RowKey};
 use rejoin_core::{ReplicaId, Value};
 use rejoin_net::replica::{News, Replica};
@@ -14,12 +15,15 @@ use tokio::sync::broadcast::error::RecvError;
 
 use serde::de::DeserializeOwned;
 
+use crate::causal::millis_of;
 use crate::changes::{key_of, value_of};
 use crate::handles::typed;
 use crate::{Error, Result, Snapshot, Space};
 
 /// Changes in one page, at most.
 const PAGE: usize = 1024;
+/// A page also ends after so many bytes of values.
+const PAGE_BYTES: usize = 256 * 1024;
 
 /// How much of a feed [`Space::feed`] keeps when nobody has said.
 const DEFAULT_BYTES: u64 = 16 * 1024 * 1024;
@@ -81,6 +85,8 @@ pub struct Changed {
     pub origin: Option<Origin>,
     /// Changes with the same number became visible together.
     pub commit: u64,
+    /// When it happened, in milliseconds since 1970: by the author's clock, or when a deletion reached this device.
+    pub time: u64,
 }
 
 impl Shown {
@@ -139,14 +145,15 @@ impl Anew {
     pub fn visit<E: From<Error>>(&self, visit: &mut dyn FnMut(&[Changed]) -> Result<(), E>) -> Result<(), E> {
         let mut from = Vec::new();
         loop {
-            let (mut page, mut next) = (Vec::new(), None);
+            let (mut page, mut next, mut bytes) = (Vec::new(), None, 0);
             let rows = self.snapshot.0.visit_rows(&from, &mut |row, entries| {
-                if page.len() == PAGE {
+                if page.len() == PAGE || bytes > PAGE_BYTES {
                     next = Some(row.as_bytes().to_vec());
                     return ControlFlow::Break(());
                 }
                 if self.scope.covers(row) {
-                    page.push(changed(row, &[], entries, None, self.cursor.position()));
+                    bytes += entries.iter().map(|entry| entry.payload.len()).sum::<usize>();
+                    page.push(changed(row, &[], entries, None, (self.cursor.position(), 0)));
                 }
                 ControlFlow::Continue(())
             });
@@ -166,6 +173,8 @@ pub struct Feed {
     news: broadcast::Receiver<News>,
     scope: Scope,
     place: Option<Cursor>,
+    /// Changes from the log, to be returned before those of the feed.
+    earlier: std::vec::IntoIter<RowEdit>,
 }
 
 impl fmt::Debug for Feed {
@@ -192,6 +201,15 @@ impl Feed {
     /// What comes next if it is there now; `None` when this reader has caught up.
     pub fn ready(&mut self) -> Result<Option<Step>> {
         let Some(place) = self.place else { return self.anew().map(Some) };
+        if self.earlier.len() > 0 {
+            let own = self.replica.author()?;
+            let wanted = self.earlier.by_ref().filter(|edit| self.scope.covers(&edit.key)).take(PAGE);
+            let changes = wanted.map(|RowEdit { key, before, after, author, time, .. }| {
+                let origin = Some(Origin { author, local: Some(author) == own });
+                changed(&key, before.as_slice(), after.as_slice(), origin, (0, time.millis()))
+            });
+            return Ok(Some(Step::Changes(Page { changes: changes.collect(), cursor: place })));
+        }
         let Some((records, cursor)) = self.replica.read_feed(&place, PAGE)? else {
             return self.anew().map(Some);
         };
@@ -201,8 +219,8 @@ impl Feed {
         self.place = Some(cursor);
         let wanted = records.iter().filter(|record| self.scope.covers(&record.key));
         let changes = wanted.map(|record| {
-            let Record { key, before, after, origin, commit, .. } = record;
-            changed(key, before, after, *origin, *commit)
+            let Record { key, before, after, origin, commit, millis, .. } = record;
+            changed(key, before, after, *origin, (*commit, *millis))
         });
         Ok(Some(Step::Changes(Page { changes: changes.collect(), cursor })))
     }
@@ -253,7 +271,21 @@ impl Space {
         if self.replica().feed_retention()?.is_none() {
             self.keep_feed(DEFAULT_BYTES, None).await?;
         }
-        Ok(Feed { replica: self.replica().clone(), news, scope, place: after })
+        Ok(Feed { replica: self.replica().clone(), news, scope, place: after, earlier: Default::default() })
+    }
+
+    /// Like [`Space::feed`], from a time on. Also returns whether this device's history reaches back that far.
+    ///
+    /// Changes from before the feed was kept come from the log of recent changes, which lacks what a snapshot brought.
+    pub async fn feed_since(&self, scope: Scope, time: SystemTime) -> Result<(Feed, bool)> {
+        let mut feed = self.feed(scope, None).await?;
+        feed.place = self.replica().durable_snapshot()?.1;
+        let (recent, is_complete) = self.replica().recent(millis_of(time))?;
+        match recent {
+            Recent::Feed(cursor) => feed.place = Some(cursor),
+            Recent::Log(edits) => feed.earlier = edits.into_iter(),
+        }
+        Ok((feed, is_complete))
     }
 
     /// Keeps the feed from now on: up to so many bytes, and no older than `age`. Old changes go as new ones come. With days
@@ -273,19 +305,21 @@ impl Space {
     }
 }
 
-fn changed(row: &RowKey, before: &[Entry], after: &[Entry], origin: Option<Origin>, commit: u64) -> Changed {
+fn changed(
+    row: &RowKey,
+    before: &[Entry],
+    after: &[Entry],
+    origin: Option<Origin>,
+    (commit, millis): (u64, u64),
+) -> Changed {
     let (kind, path, key) = (row.kind(), row.path().to_owned(), key_of(row));
     let [before, after] = [before, after].map(|entries| shown(row, entries));
-    Changed { kind, path, key, before, after, origin, commit }
+    let time = after.as_ref().map_or(millis, |after| after.time.millis());
+    Changed { kind, path, key, before, after, origin, commit, time }
 }
 
 fn shown(row: &RowKey, entries: &[Entry]) -> Option<Shown> {
     let newest = entries.iter().max_by_key(|entry| entry.rank())?;
-    let others = entries.iter().filter(|entry| entry.dot != newest.dot).map(|entry| value_of(row, entry));
-    Some(Shown {
-        value: value_of(row, newest),
-        others: others.collect(),
-        author: newest.dot.replica,
-        time: newest.timestamp(),
-    })
+    let mut others = Value::distinct([newest].into_iter().chain(entries).map(|entry| value_of(row, entry)));
+    Some(Shown { value: others.remove(0), others, author: newest.dot.replica, time: newest.timestamp() })
 }

@@ -7,6 +7,8 @@ mod batch;
 mod causal;
 mod changes;
 mod commit;
+#[cfg(not(target_family = "wasm"))]
+mod copy;
 mod crew;
 #[cfg(feature = "document")]
 mod documents;
@@ -47,6 +49,8 @@ mod pages {}
 pub use batch::Batch;
 pub use changes::{Change, Changes};
 pub use commit::Commit;
+#[cfg(not(target_family = "wasm"))]
+pub use copy::{Copied, Run};
 pub use error::{Error, Result};
 pub use explain::{Author, Ended, Explained, Why, Wrote};
 pub use feed::{Anew, Changed, Feed, Page, Scope, Shown, Step};
@@ -58,6 +62,7 @@ pub use handles::{
 };
 pub use incident::{Incident, Quarantined, What};
 pub use lost::Lost;
+pub use members::Adoptable;
 pub use node::{Builder, Node};
 #[cfg(not(target_family = "wasm"))]
 pub use node::{Restore, Salvage, Salvaged, name_in, verify_backup};
@@ -71,7 +76,7 @@ pub use rejoin_core::crdt::document::{Edit, Version, automerge};
 pub use rejoin_core::crdt::{JobId, Stage, Terms};
 pub use rejoin_core::engine::Undone;
 pub use rejoin_core::feed::{Cursor, Origin};
-pub use rejoin_core::members::{Member, Role};
+pub use rejoin_core::members::{Invitation, Member, Role};
 pub use rejoin_core::{Causality, DeviceKey, Token, Value, VersionVector};
 pub use rejoin_net as net;
 #[cfg(not(target_family = "wasm"))]

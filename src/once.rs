@@ -1,14 +1,15 @@
 //! Acts that count once, however often they are asked for: see [`Batch::once`].
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use rejoin_core::clock::Timestamp;
 use rejoin_core::crdt::{OnceKey, OnceView, PnCounterView};
 use rejoin_core::engine::{Transaction, WriteError};
-use rejoin_core::row::{Kind, Object};
+use rejoin_core::row::{Kind, Object, Payload, ReadRows, WriteRows};
 use rejoin_net::replica::Storage;
 
+use crate::causal::millis_of;
 use crate::{Batch, Commit, Error, Result, Space};
 
 /// Rows that one transaction forgets: fewer than a transaction has room for.
@@ -62,10 +63,29 @@ impl Batch<'_, '_> {
     /// * [`Batch::append`] is two entries, since an entry stands where its writer's clock puts it.
     /// * [`Batch::rows`]: what your own view makes of it.
     ///
-    /// Each try has to do the same in the same order. A key costs a row of some 100 bytes, and one more for each addition under
+    /// **Each try must do the same in the same order.** Where two tries differ, the newer one counts and [`Space::lost`]
+    /// lists the other. [`Batch::once_with`] also refuses a retry that differs.
+    ///
+    /// A key costs a row of some 100 bytes, and one more for each addition under
     /// it, until [`Space::forget_once`].
     pub fn once(&mut self, key: &str) -> Result<bool> {
         self.once_in(&OnceView::of_space()?, key)
+    }
+
+    /// Like [`Batch::once`], and stores a hash of `acts`: any bytes that describe what this try does.
+    ///
+    /// # Errors
+    /// [`Error::OnceDiffers`] if the key was used with other acts.
+    pub fn once_with(&mut self, key: &str, acts: &[u8]) -> Result<bool> {
+        let record = OnceView::of_space()?.record(&OnceKey::new(key))?;
+        let hash = Payload::new(&blake3::hash(acts).as_bytes()[..8]).unwrap_or_default();
+        if self.once(key)? {
+            self.rows().put(record, hash)?;
+            return Ok(true);
+        }
+        let counting = self.rows().entries(&record)?.into_iter().max_by_key(|entry| entry.rank());
+        let differs = counting.is_some_and(|entry| !entry.payload.is_empty() && entry.payload != hash);
+        if differs { Err(Error::OnceDiffers(key.to_owned())) } else { Ok(false) }
     }
 
     /// The same with records that lie elsewhere.
@@ -86,8 +106,7 @@ impl Space {
     /// call it on each now and then; for one that is gone for good it stays until the counter is reset. Reads all rows; a few
     /// transactions.
     pub async fn forget_once(&self, before: SystemTime) -> Result<usize> {
-        let age = before.duration_since(UNIX_EPOCH).unwrap_or_default();
-        let before = Timestamp::from_millis(u64::try_from(age.as_millis()).unwrap_or(u64::MAX));
+        let before = Timestamp::from_millis(millis_of(before));
         let (mut counters, mut last) = (BTreeSet::new(), None);
         self.replica().visit_rows(&mut |row, _| {
             if row.kind() == Kind::PN_COUNTER && OnceKey::names(row) && last.as_deref() != Some(row.path()) {

@@ -1,6 +1,7 @@
 //! A space at one moment.
 
 use rejoin_core::engine::Reader;
+use rejoin_core::row::Kind;
 use rejoin_net::replica::Storage;
 
 use crate::handles::{key_of, typed};
@@ -71,6 +72,14 @@ impl Snapshot {
     /// The value of a register.
     pub fn value<T: DeserializeOwned>(&self, register: &Register<T>) -> Result<Option<T>> {
         register.0.view()?.get(&self.rows())?.map(typed).transpose()
+    }
+
+    /// The path and kind of each object, by path. Reads one row of each.
+    pub fn objects(&self) -> Result<Vec<(String, Kind)>> {
+        let rows = self.0.first_rows()?.into_iter();
+        let mut objects: Vec<_> = rows.map(|row| (row.path().to_owned(), row.kind())).collect();
+        objects.sort();
+        Ok(objects)
     }
 
     /// Everything, for views of your own.

@@ -35,6 +35,7 @@ pub(crate) mod fact {
     pub(crate) const PEERS: &str = "peers";
     pub(crate) const ELSEWHERE: &str = "elsewhere";
     pub(crate) const LEFT: &str = "left";
+    pub(crate) const REMOVED: &str = "removed";
     pub(crate) const MEMBERS: &str = "members";
     pub(crate) const INVITATION: &str = "invitation";
     #[cfg(not(target_family = "wasm"))]
@@ -170,7 +171,7 @@ impl Space {
     /// # Panics
     /// When `write` calls the space again, as reads through its handles do. [`Batch::get`] and [`Batch::value`] read.
     pub fn batch<T>(&self, write: impl FnOnce(&mut Batch<'_, '_>) -> Result<T>) -> Commit<T> {
-        Commit::new(&self.0.replica, self.0.replica.write_to_keep(|tx| self.fill(tx, write)))
+        Commit::new(&self.0.replica, self.0.replica.write_changes(|tx| self.fill(tx, write)))
     }
 
     /// The same for what no person did, and nobody will want to take back: [`Space::undo`] goes past it.
@@ -345,7 +346,7 @@ impl Space {
     /// replaced when the new one is complete; anything else of that name is left alone. See [`crate::Node::backup`].
     #[cfg(not(target_family = "wasm"))]
     pub async fn backup(&self, path: impl AsRef<Path>) -> Result<crate::Saved> {
-        let mut saved = backup(std::slice::from_ref(self), path.as_ref(), |_| {}).await?;
+        let mut saved = backup(std::slice::from_ref(self), path.as_ref(), false, |_| {}).await?;
         Ok(saved.remove(0))
     }
 

@@ -10,9 +10,10 @@ use std::fmt;
 use std::str::FromStr;
 
 use data_encoding::BASE32_NOPAD;
-use rejoin_core::SpaceId;
 use rejoin_core::codec::{self, BoundedBytes, BoundedVec};
+use rejoin_core::identity::{Ed25519, Identity as _};
 use rejoin_core::members::Role;
+use rejoin_core::{DeviceKey, SpaceId};
 use rejoin_net::Multiaddr;
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
@@ -101,6 +102,11 @@ impl Ticket {
         self.invitation.map(|(role, _)| role)
     }
 
+    /// The id of its [invitation](crate::Invitation), for a closed space.
+    pub fn invitation(&self) -> Option<DeviceKey> {
+        self.secret().map(|secret| Ed25519::from_seed(*secret).device())
+    }
+
     pub(crate) fn secret(&self) -> Option<&[u8; 32]> {
         self.invitation.as_ref().map(|(_, secret)| secret)
     }
@@ -171,18 +177,44 @@ impl Ticket {
 impl FromStr for Ticket {
     type Err = TicketError;
 
+    /// Finds the ticket in pasted text: among words, in a link, or wrapped over several lines.
     fn from_str(text: &str) -> Result<Self, TicketError> {
-        let text = text.trim();
-        let head = text.get(..SCHEME.len()).filter(|head| head.eq_ignore_ascii_case(SCHEME));
-        let head = head.ok_or(TicketError::NoTicket)?;
-        let letters = text[head.len()..].to_ascii_uppercase();
-        let strange = |letter: char| !matches!(letter, 'A'..='Z' | '2'..='7');
-        if letters.len() > MOST_BYTES * 2 || letters.contains(strange) {
+        // Chat and mail programs put these into a long word. Bytes beyond ASCII are soft hyphens and invisible spaces.
+        let is_filler = |byte: &u8| !byte.is_ascii_graphic() || b">-=\\|".contains(byte);
+        let text: Vec<u8> =
+            text.bytes().filter(|byte| !is_filler(byte)).map(|byte| byte.to_ascii_uppercase()).collect();
+        let mut error = TicketError::NoTicket;
+        for start in 0..text.len() {
+            // A link escapes the colon, and a link inside a link does so twice.
+            let heads: [&[u8]; 3] = [b"REJOIN:", b"REJOIN%3A", b"REJOIN%253A"];
+            let Some(rest) = heads.iter().find_map(|head| text[start..].strip_prefix(*head)) else {
+                continue;
+            };
+            let letters =
+                rest.iter().take(MOST_BYTES * 2).take_while(|byte| byte.is_ascii_alphanumeric()).count();
+            match Self::read(&rest[..letters]) {
+                Ok(ticket) => return Ok(ticket),
+                Err(_) if letters == 0 && !rest.is_empty() => error = TicketError::Damaged,
+                Err(why) => error = why,
+            }
+        }
+        Err(error)
+    }
+}
+
+impl Ticket {
+    /// Reads the ticket that upper-case letters begin with. Its length says where it ends.
+    fn read(mut letters: &[u8]) -> Result<Self, TicketError> {
+        if let Some(head) = letters.get(..8).and_then(|head| BASE32_NOPAD.decode(head).ok()) {
+            let all = HEAD + usize::from(u16::from_le_bytes([head[1], head[2]])).max(CHECK);
+            letters = letters.get(..BASE32_NOPAD.encode_len(all)).unwrap_or(letters);
+        }
+        if letters.iter().any(|letter| b"0189".contains(letter)) {
             return Err(TicketError::Damaged);
         }
         // A cut may leave letters that are no whole bytes: those that are say how long it was.
         let whole = (0..=letters.len().min(7)).find_map(|cut| {
-            let letters = letters.as_bytes().get(..letters.len() - cut)?;
+            let letters = letters.get(..letters.len() - cut)?;
             BASE32_NOPAD.decode(letters).ok().map(|bytes| (bytes, cut))
         });
         let (bytes, cut) = whole.ok_or(TicketError::Damaged)?;
@@ -234,6 +266,26 @@ mod tests {
         assert_eq!(format!("  {text}\n").parse(), Ok(ticket()));
         assert!(text.len() < 110, "{} characters", text.len());
         assert_eq!(format!("{:?}", ticket()), "Ticket(secret)");
+    }
+
+    #[test]
+    fn a_ticket_is_found_as_people_paste_it() {
+        let text = ticket().to_string();
+        let (start, end) = text.split_at(50);
+        let escaped = text.replace(':', "%3A");
+        for pasted in [
+            format!("{text}."),
+            format!("\u{201c}{text}\u{201d}"),
+            format!("Install rejoin: then use ({text}) by 10 today"),
+            format!("{text} see you at 9"),
+            format!("> {start}\r\n> {end}\r\n> Ada"),
+            format!("{start}\u{200b}\u{ad}{end}"),
+            format!("{start}=\n{end}"),
+            format!("[join](https://example.org/board?ticket={escaped}&x=1)"),
+            format!("<{start}|{text}>"),
+        ] {
+            assert_eq!(pasted.parse(), Ok(ticket()), "{pasted}");
+        }
     }
 
     #[test]

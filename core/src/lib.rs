@@ -54,5 +54,5 @@ pub mod value;
 
 pub use clock::{Causality, HybridClock, Lamport, Timestamp, Token, VersionVector};
 pub use id::{DeviceKey, Dot, ReplicaId, Signature, SpaceId};
-pub use state::{feed, image, index, pasts, recording, remains};
+pub use state::{feed, history, image, index, pasts, recording, remains};
 pub use value::Value;

@@ -60,8 +60,17 @@ impl Document {
     }
 
     /// Makes a text read like this, by the smallest change that does.
+    ///
+    /// **Two devices that make the same change while apart both insert it**, so it appears twice. Write a starter text
+    /// with [`Document::seed_text`], and run a formatter on one device only.
     pub fn update_text(&self, path: &str, text: &str) -> Commit<()> {
         self.write(|loaded, tx| loaded.update_text(tx, path, text))
+    }
+
+    /// Creates a text with a starter content, unless something is at the path. Devices that seed the same text while
+    /// apart get it once.
+    pub fn seed_text(&self, path: &str, text: &str) -> Commit<()> {
+        self.write(|loaded, tx| loaded.seed_text(tx, path, text))
     }
 
     /// Puts typed data at a path, in place of what is there. Text put where a text is changes it as

@@ -6,7 +6,7 @@ use rejoin_core::crdt::{Item, ItemId, ListView};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{At, typed, value_of, value_over};
+use super::{At, stored, typed, value_over};
 use crate::{Commit, Result, Watch};
 
 /// A list. What each device inserts in a row stays together, however many insert at one place at the same time. Of two
@@ -26,12 +26,12 @@ impl<T> Clone for List<T> {
 impl<T: Serialize + DeserializeOwned + 'static> List<T> {
     /// Inserts an item before the one at `index`, or at the end. Beyond the end is an error.
     pub fn insert(&self, index: usize, value: T) -> Commit<ItemId> {
-        self.0.write(|view, tx| view.insert(tx, index, value_of(&value)?))
+        self.0.write(|view, tx| view.insert(tx, index, stored(&value)?))
     }
 
     /// Adds an item at the end.
     pub fn push(&self, value: T) -> Commit<ItemId> {
-        self.0.write(|view, tx| view.push(tx, value_of(&value)?))
+        self.0.write(|view, tx| view.push(tx, stored(&value)?))
     }
 
     /// Gives an item another value. One that is not there is an error. Fields that `T` does not know stay; see

@@ -12,7 +12,7 @@ use rejoin_core::crdt::{LogEntry, LogView, Place};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{At, typed, value_of};
+use super::{At, stored, typed};
 use crate::{Commit, Quorum, Result, Watch};
 
 /// An append-only log: entries are never changed, and stand in the order of time, which is one in which nobody answers
@@ -50,7 +50,7 @@ pub(super) fn line<T: DeserializeOwned>(entry: LogEntry) -> Result<Line<T>> {
 impl<T: Serialize + DeserializeOwned + 'static> Log<T> {
     /// Adds an entry at the end, as far as this device sees it; says where.
     pub fn append(&self, value: T) -> Commit<Place> {
-        self.0.write(|view, tx| view.append(tx, value_of(&value)?))
+        self.0.write(|view, tx| view.append(tx, stored(&value)?))
     }
 
     /// The last entries, in order; reads no others. An entry that is no `T` is an error.

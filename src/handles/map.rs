@@ -11,13 +11,15 @@ use rejoin_net::replica::Storage;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{At, key_of, typed, value_of, value_over};
+use super::{At, key_of, stored, typed, value_of, value_over};
 use crate::{Commit, Error, Result, Watch};
 
 /// A map. The last write of a key wins, and among writes at the same time the one with the later clock, the same on
 /// every device; [`Map::conflicts`] shows the others. **A write wins over a removal at the same time.**
 ///
 /// A value is written and wins whole. To let two people edit two fields of one thing at once, give each field a key.
+///
+/// `17`, `17.0` and `"17"` are one key. A row keeps the spelling that created it.
 #[derive(Debug)]
 pub struct Map<K, V>(pub(crate) At<LwwMapView>, pub(crate) PhantomData<fn() -> (K, V)>);
 
@@ -43,7 +45,7 @@ where
     V: Serialize + DeserializeOwned + 'static,
 {
     /// Sets the value of a key. Fields of the value before that `V` does not know stay: a newer version of the app wrote them.
-    /// Remove the key first to be rid of them.
+    /// Remove the key first to be rid of them. Putting the value that is there changes nothing: see [`Batch::force`](crate::Batch::force).
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> rejoin::Result<()> {
@@ -132,7 +134,7 @@ where
             return Ok(value);
         }
         let value = fetch().await?;
-        let put = self.0.write(|view, tx| view.put_for(tx, value_of(&key)?, value_of(&value)?, time_to_live));
+        let put = self.0.write(|view, tx| view.put_for(tx, value_of(&key)?, stored(&value)?, time_to_live));
         put.detach()?;
         Ok(value)
     }

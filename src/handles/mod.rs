@@ -1,6 +1,7 @@
 //! Typed handles: one object of a space, by its path. Cheap to make and to clone; nothing is created until it is written.
 //!
 //! Reads are plain calls that see every own write at once. Writes return a [`Commit`].
+//! Writing a value that is already there changes nothing, unless it is [forced](crate::Batch::force).
 
 mod bounded;
 mod counter;
@@ -20,7 +21,7 @@ use rejoin_core::crdt::View;
 use rejoin_core::engine::{ReadError, Reader, Transaction, WriteError};
 use rejoin_core::error::KeyError;
 use rejoin_core::row::{DataError, Object};
-use rejoin_core::value::{from_value, keep_unknown, to_value};
+use rejoin_core::value::{from_value, keep_unknown, to_stored, to_value};
 use rejoin_core::{Value, codec};
 use rejoin_net::replica::Storage;
 use serde::Serialize;
@@ -77,7 +78,7 @@ impl<V: View + Clone + Send + Sync + 'static> At<V> {
     ) -> Commit<T> {
         let replica = self.space.replica();
         let outcome = self.view().and_then(|view| {
-            replica.write_to_keep(|tx| {
+            replica.write_changes(|tx| {
                 check_first(tx, view.object())?;
                 write(view, tx).map_err(Error::from)
             })
@@ -114,13 +115,18 @@ pub(crate) fn value_of<T: Serialize + ?Sized>(data: &T) -> Result<Value, WriteEr
     to_value(data).map_err(|error| WriteError::Data(DataError::from(error)))
 }
 
+/// Typed data as the value that reads back as the same data.
+pub(crate) fn stored<T: Serialize + DeserializeOwned>(data: &T) -> Result<Value, WriteError> {
+    to_stored(data).map_err(|error| WriteError::Data(DataError::from(error)))
+}
+
 /// Typed data as the value that takes the place of another: fields of that one which `T` does not know, of a newer version of
 /// the app, stay. `old` is asked for only where there can be fields.
 pub(crate) fn value_over<T: Serialize + DeserializeOwned>(
     data: &T,
     old: impl FnOnce() -> Result<Option<Value>, WriteError>,
 ) -> Result<Value, WriteError> {
-    let new = value_of(data)?;
+    let new = stored(data)?;
     if !matches!(new, Value::Map(_) | Value::List(_)) {
         return Ok(new);
     }

@@ -80,9 +80,9 @@ impl<T: Serialize + DeserializeOwned + 'static> MultiRegister<T> {
         self.0.write(|view, tx| view.put(tx, value_over(&value, || newest(view, tx))?))
     }
 
-    /// The values, newest first; more than one after writes at the same time.
+    /// The distinct values, newest first; more than one after writes at the same time.
     pub fn values(&self) -> Result<Vec<T>> {
-        self.0.read(|view, rows| view.values(rows))?.into_iter().map(typed).collect()
+        Value::distinct(self.0.read(|view, rows| view.values(rows))?).into_iter().map(typed).collect()
     }
 
     /// The values whenever they may have changed, first as they are.

@@ -22,7 +22,7 @@ impl<T> Clone for Set<T> {
 }
 
 impl<T: Serialize + DeserializeOwned + 'static> Set<T> {
-    /// Adds an element.
+    /// Adds an element. Adding one that is there changes nothing: see [`Batch::force`](crate::Batch::force).
     pub fn insert(&self, element: T) -> Commit<()> {
         self.0.write(|view, tx| view.insert(tx, value_of(&element)?))
     }

@@ -1,5 +1,9 @@
 //! Closed spaces: who may read, write, and let others in.
 
+mod names;
+mod quota;
+mod revoke;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,15 +12,17 @@ use rejoin_core::SpaceId;
 use rejoin_core::engine::Written;
 use rejoin_core::identity::{Ed25519, Genesis, Identity as _};
 use rejoin_core::members::gate::Refusal;
-use rejoin_core::members::{Member, Members, Record, Refused, Role};
+use rejoin_core::members::{Invitation, Member, Members, Record, Refused, Role};
 use rejoin_net::host::SystemTime;
 use rejoin_net::keys::{KeyError, random};
-use rejoin_net::replica::{Keep, Membership, News, NotChanged};
+use rejoin_net::replica::{Keep, Membership, News, NotChanged, Replica};
+
+pub use revoke::Adoptable;
 
 use crate::node::{Node, blocking};
 use crate::place::Facts;
 use crate::space::fact;
-use crate::{Commit, Error, Result, Space, Ticket, Watch};
+use crate::{Error, PeerId, Result, Space, Ticket, Watch};
 
 impl Node {
     /// Begins a new closed space, which belongs to this device: nobody else may read or write there who was not
@@ -71,8 +77,8 @@ impl Space {
     /// open space: whoever has its ticket may write.
     pub fn members(&self) -> Watch<Vec<Member>> {
         let replica = self.replica().clone();
-        let read = move || Ok(replica.members(|members, _| members.members()).unwrap_or_default());
-        Watch::new(self.replica(), |news| matches!(news, News::Peers), read)
+        let read = move || Ok(names::renamed(&replica, Members::members));
+        Watch::new(self.replica(), |news| matches!(news, News::Peers) || names::are_in(news), read)
     }
 
     /// A ticket that lets one device in, once, with a role, if it meets an admin of the space within a time, by that admin's
@@ -82,49 +88,32 @@ impl Space {
     /// [`Error::NotClosed`] for an open space; [`Error::Members`] when this device may let nobody in.
     pub async fn invite(&self, role: Role, within: Duration) -> Result<Ticket> {
         let secret: [u8; 32] = random().map_err(KeyError::from)?;
-        let until = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let until = until.saturating_add(within);
-        let until_ms = u64::try_from(until.as_millis()).unwrap_or(u64::MAX);
+        let until_ms = now_ms().saturating_add(u64::try_from(within.as_millis()).unwrap_or(u64::MAX));
         let key = Ed25519::from_seed(secret).device();
         self.change_members(move |members, _, identity| members.invite(key, role, until_ms, identity))
             .await?;
         Ok(self.plain_ticket()?.inviting(role, secret))
     }
 
-    /// Removes a member, and everybody whom it let in. From the moment a device hears of it, it has no dealings with them. What of
-    /// theirs has come to this device stays; what they wrote beside counts nowhere, unless somebody [adopts](Self::adopt) it.
-    /// Everybody may remove themselves.
-    ///
-    /// # Errors
-    /// [`Error::NotClosed`] for an open space; [`Error::Members`] when this device is not above that one.
-    pub async fn remove_member(&self, device: &DeviceKey) -> Result<()> {
-        let device = *device;
-        self.change_members(move |members, written, identity| members.remove(&device, written, identity))
-            .await
-    }
-
-    /// Says how many bytes of what the space holds may be a member's own; `None` for as many as it likes, which is so unless
-    /// somebody says this. Who has more is heard only now and then: every device takes in as much of it in a day as it may have, so
-    /// that it can still remove things. Nothing that was taken in is given up. It is about the role that the member has: a new one comes
-    /// without a limit.
-    ///
-    /// # Errors
-    /// [`Error::NotClosed`] for an open space; [`Error::Members`] when this device is not above that one.
-    pub async fn limit_member(&self, device: &DeviceKey, bytes: Option<u64>) -> Result<()> {
-        let device = *device;
-        self.change_members(move |members, _, identity| members.limit(&device, bytes, identity)).await
-    }
-
     /// Who was a member once, with the role of that time.
     pub fn former_members(&self) -> Vec<Member> {
-        self.replica().members(|members, _| members.former()).unwrap_or_default()
+        names::renamed(self.replica(), Members::former)
     }
 
-    /// Writes anew, in the name of this device, what a removed one wrote that counts no more, as far as it reached this device and the
-    /// log of recent changes still has it. Where somebody has written since, that stays. Says how many rows it were.
-    pub fn adopt(&self, device: &DeviceKey) -> Commit<usize> {
-        let adopted = self.replica().adopt(device).map_err(Error::from);
-        Commit::new(self.replica(), adopted)
+    /// The device behind a peer of a closed space, once it has connected.
+    pub fn device_at(&self, peer: &PeerId) -> Option<DeviceKey> {
+        self.replica().device_at(peer)
+    }
+
+    /// The invitations that can still be used.
+    pub fn invitations(&self) -> Vec<Invitation> {
+        self.replica().members(|members, _| members.invitations(now_ms())).unwrap_or_default()
+    }
+
+    /// Cancels an invitation. An admin that has not received this yet still accepts it.
+    pub async fn cancel_invitation(&self, id: &DeviceKey) -> Result<()> {
+        let id = *id;
+        self.change_members(move |members, _, identity| members.cancel(&id, identity)).await
     }
 
     async fn change_members(
@@ -147,6 +136,23 @@ impl Space {
         let let_in = self.replica().let_in(within).await;
         let_in.map_err(|why| Error::NotLetIn { why, after: within })
     }
+}
+
+fn now_ms() -> u64 {
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(now.as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Makes [`Space::was_removed`] survive a restart.
+pub(crate) fn keep_removal(replica: &Replica, facts: &Arc<Facts>) -> Result<()> {
+    let kept = Arc::clone(facts);
+    let keep = move |is_removed| match (kept.get(fact::REMOVED)?, is_removed) {
+        (None, true) => kept.set(fact::REMOVED, b"1"),
+        (Some(_), false) => kept.remove(fact::REMOVED),
+        _ => Ok(()),
+    };
+    replica.keep_removal(facts.get(fact::REMOVED)?.is_some(), Arc::new(keep));
+    Ok(())
 }
 
 /// What is known of the members of a space beside its data, and where that is kept.

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rejoin_core::SpaceId;
 use rejoin_core::image::{About, Fact};
+use rejoin_core::row::{Kind, expiry};
 use rejoin_net::backup::{self, Progress, Saved, Subject};
 use rejoin_net::store::{FreshStore, OpenOptions};
 
@@ -27,13 +28,27 @@ impl Node {
     /// complete; anything else of that name is left alone.
     ///
     /// The file holds all data of these spaces, readable for whoever has it. It does not hold the secret of this device.
+    ///
+    /// # Errors
+    /// [`Error::BackupShrinks`] if the older backup holds much more of any space: the new one would lack all of its
+    /// rows, or more than half and at least ten.
     pub async fn backup(
         &self,
         spaces: &[Space],
         path: impl AsRef<Path>,
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<Vec<Saved>> {
-        backup(spaces, path.as_ref(), progress).await
+        backup(spaces, path.as_ref(), false, progress).await
+    }
+
+    /// Like [`Node::backup`], but also replaces a backup that holds much more.
+    pub async fn backup_replacing(
+        &self,
+        spaces: &[Space],
+        path: impl AsRef<Path>,
+        progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<Vec<Saved>> {
+        backup(spaces, path.as_ref(), true, progress).await
     }
 
     /// Brings spaces back from a backup, into files of their own. A space that is here already is not touched: that is an
@@ -42,7 +57,7 @@ impl Node {
     /// A space whose file is damaged is replaced, and the file set aside: see [`Node::salvage`].
     ///
     /// What comes back writes under a new id, since the old one may live on elsewhere, and syncs like any replica: nothing
-    /// that others have is lost, and nothing that they removed comes back.
+    /// that others have is lost, and nothing that they removed comes back. [`Space::restore_rows`] brings deleted rows back.
     pub async fn restore(
         &self,
         path: impl AsRef<Path>,
@@ -119,6 +134,7 @@ pub async fn verify_backup(
 pub(crate) async fn backup(
     spaces: &[Space],
     path: &Path,
+    may_shrink: bool,
     mut progress: impl FnMut(Progress) + Send + 'static,
 ) -> Result<Vec<Saved>> {
     let subject = |space: &Space| {
@@ -129,7 +145,42 @@ pub(crate) async fn backup(
     };
     let subjects = spaces.iter().map(subject).collect::<Result<Vec<_>>>()?;
     let path = path.to_owned();
-    blocking(move || Ok(backup::write(&path, &subjects, &mut progress)?)).await
+    blocking(move || {
+        if !may_shrink {
+            check_shrinking(&path, &subjects)?;
+        }
+        Ok(backup::write(&path, &subjects, &mut progress)?)
+    })
+    .await
+}
+
+/// Fails if the backup at a path holds much more of a space than the subjects do.
+fn check_shrinking(path: &Path, subjects: &[Subject]) -> Result<()> {
+    if !path.is_file() {
+        return Ok(());
+    }
+    let (mut old, mut last) = (BTreeMap::<SpaceId, u64>::new(), None);
+    // A damaged backup is compared as far as it can be read.
+    let _ = backup::visit_rows(path, &mut |space, key, entries| {
+        // Queues drain, values expire and documents are compacted, all without a loss.
+        let counts = match key.kind() {
+            Kind::QUEUE | Kind::ONCE => false,
+            Kind::DOCUMENT => last.replace((space, key.object())) != Some((space, key.object())),
+            kind => entries.iter().any(|entry| expiry(kind, &entry.payload).is_none()),
+        };
+        *old.entry(space).or_default() += u64::from(counts);
+    });
+    for (space, before) in old {
+        let subject = subjects.iter().find(|subject| subject.replica.space() == space);
+        let now = subject.map(|subject| subject.replica.moment()).transpose()?.map_or(0, |(_, rows)| rows);
+        if now * 2 < before && (now == 0 || before - now >= 10) {
+            let saved = backup::verify(path, &mut |_| {}).unwrap_or_default();
+            let name = saved.iter().find(|saved| saved.about.space == space).map(name_in);
+            let name = name.unwrap_or_else(|| space.to_string()[..8].to_owned());
+            return Err(Error::BackupShrinks { path: path.to_owned(), name, before, now });
+        }
+    }
+    Ok(())
 }
 
 fn load(

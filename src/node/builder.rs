@@ -31,6 +31,10 @@ pub struct Builder {
     pub(super) called: String,
     #[cfg(not(target_family = "wasm"))]
     pub(super) passphrase: Option<Passphrase>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) accept_key: bool,
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) on_demand: bool,
     pub(super) carried: Option<Network>,
     pub(super) shelf: Option<Shelved>,
     pub(super) offline: bool,
@@ -51,6 +55,24 @@ pub struct Builder {
 }
 
 impl Builder {
+    /// Opens a data directory whose device key is lost: takes the key file as it is, or creates one.
+    /// The old key's rights in closed spaces do not carry over.
+    #[cfg(not(target_family = "wasm"))]
+    #[must_use]
+    pub const fn accept_key(mut self, accepts: bool) -> Self {
+        self.accept_key = accepts;
+        self
+    }
+
+    /// Opens each space only when [`Node::space`] or [`Node::spaces`] asks for it, which must happen within the runtime.
+    /// A space does not sync before. For short-lived programs on a directory with many spaces.
+    #[cfg(not(target_family = "wasm"))]
+    #[must_use]
+    pub const fn on_demand(mut self, on_demand: bool) -> Self {
+        self.on_demand = on_demand;
+        self
+    }
+
     /// Joins no network: reads, writes, and waits for the next time.
     #[must_use]
     pub fn offline(mut self, offline: bool) -> Self {
@@ -253,7 +275,7 @@ impl Builder {
         let directory = None;
         let keys = match (&directory, &self.keys) {
             #[cfg(not(target_family = "wasm"))]
-            (Some(directory), _) => directory.keys(self.passphrase.as_ref())?,
+            (Some(directory), _) => directory.keys(self.passphrase.as_ref(), self.accept_key)?,
             (_, Some(keys)) => keys.clone(),
             (_, None) => Keys::random()?,
         };
@@ -270,6 +292,8 @@ impl Builder {
             paused: AtomicBool::new(false),
             spaces: Mutex::default(),
             opening: Mutex::default(),
+            #[cfg(not(target_family = "wasm"))]
+            unopened: Mutex::default(),
         };
         let node = Node(Arc::new(inner));
         for space in kept {
@@ -277,10 +301,7 @@ impl Builder {
             node.spaces_lock().insert(space, opened);
         }
         #[cfg(not(target_family = "wasm"))]
-        for space in files {
-            let opened = node.open_file(space).map_err(Arc::new);
-            node.spaces_lock().insert(space, opened);
-        }
+        node.add_files(files);
         Ok(node)
     }
 

@@ -2,7 +2,7 @@
 
 use super::{Node, unbroken};
 use crate::space::fact;
-use crate::{Error, Result, Space};
+use crate::{Error, Multiaddr, Result, Space, Ticket};
 
 impl Node {
     /// Syncs a space no more: what is here stays, to be read, and may be written too. Others keep what they have. Joining it
@@ -15,12 +15,48 @@ impl Node {
         self.reopen(space).await
     }
 
+    /// Ends this device's membership of a closed space, through the member at an address: sends the last changes, then
+    /// the removal. Members that this device let in are removed with it. Call it again if it fails.
+    ///
+    /// A space that was [left](Node::leave) is opened again for this, so use the returned handle.
+    pub async fn resign(&self, space: &Space, address: &Multiaddr) -> Result<Space> {
+        if !space.is_closed() {
+            return Err(Error::NotClosed(space.name().to_owned()));
+        }
+        let space = self.join(&Ticket::new(space.id(), space.name(), [])).await?;
+        if space.role().is_some() && !space.was_removed() {
+            self.sync(&space, address).await?;
+            space.remove_member(&self.device()).await?;
+        }
+        // A member that has the removal refuses this device. That refusal is the receipt; the first stream may end without it.
+        let mut outcome = Ok(());
+        for _ in 0..3 {
+            outcome = self.sync(&space, address).await.map(drop);
+            if space.was_removed() {
+                return Ok(space);
+            }
+        }
+        outcome.map(|()| space)
+    }
+
     /// Opens a space anew, for what is known of it beside its data has changed.
     pub(super) async fn reopen(&self, space: &Space) -> Result<Space> {
+        self.reopen_after(space, async { Ok(()) }).await
+    }
+
+    /// The same, with work that needs the file closed.
+    pub(super) async fn reopen_after(
+        &self,
+        space: &Space,
+        work: impl Future<Output = Result<()>> + Send + 'static,
+    ) -> Result<Space> {
         let (node, space) = (self.clone(), space.clone());
         unbroken(async move {
             let id = space.id();
-            let closed = space.close().await;
+            let closed = match space.close().await {
+                Ok(()) => work.await,
+                failed => failed,
+            };
             let _turn = node.opening();
             node.spaces_lock().remove(&id);
             let space = node.open_space(id, &[], None)?;

@@ -5,9 +5,13 @@ mod backup;
 mod beside;
 mod builder;
 mod leave;
+#[cfg(not(target_family = "wasm"))]
+mod on_demand;
 mod pause;
 #[cfg(feature = "libp2p")]
 mod ports;
+#[cfg(not(target_family = "wasm"))]
+mod purge;
 #[cfg(not(target_family = "wasm"))]
 mod quarantine;
 #[cfg(not(target_family = "wasm"))]
@@ -16,14 +20,16 @@ mod salvage;
 #[cfg(not(target_family = "wasm"))]
 use std::path::Path;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use litemap::LiteMap;
-use rejoin_core::SpaceId;
 use rejoin_core::engine::Config;
 use rejoin_core::identity::{Genesis, Identity};
+use rejoin_core::{DeviceKey, SpaceId};
+use rejoin_net::host::timeout;
 #[cfg(not(target_family = "wasm"))]
 use rejoin_net::keys::Passphrase;
 use rejoin_net::keys::{Keys, random};
@@ -31,7 +37,7 @@ use rejoin_net::network::{Network, Settings};
 use rejoin_net::replica::{Allowance, Options, Replica, SyncReport, disk_of};
 use rejoin_net::{Multiaddr, PeerId};
 
-use crate::members::membership;
+use crate::members::{keep_removal, membership};
 use crate::place::{Directory, Opened, Shelved};
 use crate::space::{Inner as SpaceInner, elsewhere, fact};
 use crate::{Error, Quarantined, Result, Space, Ticket};
@@ -46,6 +52,8 @@ pub use salvage::{Salvage, Salvaged};
 
 /// How long a sync asked for by hand waits while nothing moves.
 const SYNC_TIME: Duration = Duration::from_secs(60);
+/// How long it waits before it looks whether a quota is the cause.
+const STALL: Duration = Duration::from_secs(3);
 /// How soon two nodes that have changed compare: people want to read "in sync, proven 2 s ago".
 const ANTI_ENTROPY: Duration = Duration::from_secs(2);
 /// Longest name of a space.
@@ -64,6 +72,9 @@ struct Inner {
     spaces: Mutex<LiteMap<SpaceId, Result<Space, Arc<Error>>>>,
     /// Held by who looks whether a space is here and opens it.
     opening: Mutex<()>,
+    /// Spaces that are opened [on demand](Builder::on_demand), with their names.
+    #[cfg(not(target_family = "wasm"))]
+    unopened: Mutex<Vec<(SpaceId, String)>>,
 }
 
 /// This device. Cheap to clone; all clones are the same node. Close it when done: what waits is then on disk.
@@ -101,6 +112,10 @@ impl Node {
             called: String::new(),
             #[cfg(not(target_family = "wasm"))]
             passphrase: None,
+            #[cfg(not(target_family = "wasm"))]
+            accept_key: false,
+            #[cfg(not(target_family = "wasm"))]
+            on_demand: false,
             carried: None,
             shelf: None,
             offline: false,
@@ -138,6 +153,17 @@ impl Node {
     pub fn protect(&self, passphrase: Option<&str>) -> Result<()> {
         let directory = self.0.directory.as_ref().ok_or(Error::InMemory)?;
         directory.protect(&self.0.keys, passphrase.map(Passphrase::new).as_ref())
+    }
+
+    /// Whether the key file is as this node last read or wrote it. If not, [`Node::protect`] writes it again.
+    #[cfg(not(target_family = "wasm"))]
+    pub fn is_key_intact(&self) -> bool {
+        self.0.directory.as_ref().is_none_or(Directory::is_key_intact)
+    }
+
+    /// The public key that names this device as an author and as a member.
+    pub fn device(&self) -> DeviceKey {
+        self.0.keys.device().device()
     }
 
     /// Its part in the network, unless it was opened offline.
@@ -211,6 +237,13 @@ impl Node {
 
     /// The spaces of this device that can be used, by name.
     pub fn spaces(&self) -> Vec<Space> {
+        #[cfg(not(target_family = "wasm"))]
+        self.open_where(|_, _| true);
+        self.open_spaces()
+    }
+
+    /// Those of them that are open. That is all of them, unless spaces are opened on demand.
+    pub fn open_spaces(&self) -> Vec<Space> {
         let mut spaces: Vec<Space> =
             self.spaces_lock().values().filter_map(|space| space.as_ref().ok().cloned()).collect();
         spaces.sort_by(|a, b| a.name().cmp(b.name()));
@@ -225,6 +258,10 @@ impl Node {
 
     /// A space by its name, or by at least eight characters of its id.
     pub fn space(&self, name: &str) -> Result<Space> {
+        #[cfg(not(target_family = "wasm"))]
+        if let Some(space) = self.open_named(name) {
+            return Ok(space);
+        }
         let spaces = self.spaces();
         let by_id = |space: &&Space| name.len() >= 8 && space.id().to_string().starts_with(name);
         let found = spaces.iter().find(|space| space.name() == name).or_else(|| spaces.iter().find(by_id));
@@ -241,7 +278,18 @@ impl Node {
         }
         let network = self.0.network.as_ref().ok_or(Error::Offline)?;
         let peer = network.dial(address.clone()).await?;
-        let outcome = space.replica().sync_with(peer, SYNC_TIME).await;
+        let mut syncing = pin!(space.replica().sync_with(peer, SYNC_TIME));
+        let outcome = loop {
+            let before = space.carried();
+            if let Ok(outcome) = timeout(STALL, &mut syncing).await {
+                break outcome;
+            }
+            if space.carried() == before
+                && let Some(why) = space.quota_in_the_way(&peer)?
+            {
+                break Err(why);
+            }
+        };
         outcome.map_err(|why| Error::NotInSync { with: format!("{peer} at {address}"), why })
     }
 
@@ -251,8 +299,10 @@ impl Node {
     /// # Errors
     /// Among others [`Error::Lost`], when a change that was [let go](crate::Commit::detach) could not be saved.
     pub async fn close(&self) -> Result<()> {
+        #[cfg(not(target_family = "wasm"))]
+        self.unopened().clear();
         let mut outcome = Ok(());
-        for space in self.spaces() {
+        for space in self.open_spaces() {
             // The first failure is told, and the others are closed all the same.
             let closed = space.close().await;
             outcome = outcome.and(closed);
@@ -277,6 +327,8 @@ impl Node {
     }
 
     fn here(&self, space: &SpaceId) -> Option<Space> {
+        #[cfg(not(target_family = "wasm"))]
+        self.open_where(|id, _| id == space);
         self.spaces_lock().get(space).and_then(|space| space.as_ref().ok().cloned())
     }
 
@@ -286,16 +338,21 @@ impl Node {
         if check_form(&name).is_err() {
             name = space.to_string()[..8].to_owned();
         }
-        let others = |here: &Space| here.id() != *space;
-        let taken: Vec<String> =
-            self.spaces().iter().filter(|here| others(here)).map(|here| here.name().to_owned()).collect();
         let base = name.clone();
         let mut number = 2;
-        while taken.contains(&name) || soon.contains(&name) {
+        while self.id_named(&name).is_some_and(|id| id != *space) || soon.contains(&name) {
             name = format!("{base}-{number}");
             number += 1;
         }
         name
+    }
+
+    fn id_named(&self, name: &str) -> Option<SpaceId> {
+        #[cfg(not(target_family = "wasm"))]
+        if let Some((id, _)) = self.unopened().iter().find(|(_, other)| other == name) {
+            return Some(*id);
+        }
+        self.open_spaces().iter().find(|space| space.name() == name).map(Space::id)
     }
 
     pub(crate) fn keys(&self) -> &Keys {
@@ -309,7 +366,7 @@ impl Node {
 
     pub(crate) fn check_name(&self, name: &str) -> Result<()> {
         check_form(name)?;
-        if self.spaces().iter().any(|space| space.name() == name) {
+        if self.id_named(name).is_some() {
             return Err(Error::NameTaken(name.to_owned()));
         }
         Ok(())
@@ -397,6 +454,7 @@ impl Node {
         };
         let replica = Replica::open(options)
             .map_err(|error| Error::Open { path: self.file(&id).unwrap_or_default(), error })?;
+        keep_removal(&replica, &facts)?;
         if !derived_is_sound {
             replica.give_up_derived()?;
         }

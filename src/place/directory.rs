@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `lock` | held while a process works in it |
 //! | `device.key` | the secret of this device |
+//! | `device.check` | its checksum: the public key |
 //! | `webrtc.pem` | the certificate that WebRTC shows, with its key, where that is built in |
 //! | `spaces/ID.redb` | one space each: its data, and what this device calls it |
 //! | `quarantine/ID-N.redb` | files of spaces that were found damaged, as they were |
@@ -16,14 +17,17 @@ use std::sync::{Mutex, PoisonError};
 
 use rejoin_core::SpaceId;
 use rejoin_core::id::parse_hex;
+use rejoin_core::identity::Identity as _;
 use rejoin_net::keys::{Keys, Passphrase};
 use rejoin_net::replica::{Committer, Storage};
-use rejoin_net::store::{DirLock, OpenOptions, RedbStore, lineage};
+use rejoin_net::store::{DirLock, OpenOptions, RedbStore, Remains, lineage};
 
 use super::{Facts, Opened};
+use crate::space::fact;
 use crate::{Error, Result};
 
 const KEY: &str = "device.key";
+const CHECK: &str = "device.check";
 #[cfg(feature = "webrtc")]
 const WEBRTC: &str = "webrtc.pem";
 const SPACES: &str = "spaces";
@@ -34,6 +38,8 @@ const EXTENSION: &str = "redb";
 pub(crate) struct Directory {
     path: PathBuf,
     lock: Mutex<Option<DirLock>>,
+    /// The hash of the key file as this process last read or wrote it.
+    key_file: Mutex<Option<blake3::Hash>>,
 }
 
 impl Directory {
@@ -42,16 +48,45 @@ impl Directory {
         let spaces = path.join(SPACES);
         fs::create_dir_all(&spaces).map_err(|error| Error::Io { path: spaces, error })?;
         let lock = DirLock::take(path)?;
-        Ok(Self { path: path.to_owned(), lock: Mutex::new(Some(lock)) })
+        Ok(Self { path: path.to_owned(), lock: Mutex::new(Some(lock)), key_file: Mutex::default() })
     }
 
-    pub(crate) fn keys(&self, passphrase: Option<&Passphrase>) -> Result<Keys> {
-        Ok(Keys::open(&self.path.join(KEY), passphrase)?)
+    /// Reads the device key. A new or different key is accepted only while there is no space, or with `accepts`.
+    pub(crate) fn keys(&self, passphrase: Option<&Passphrase>, accepts: bool) -> Result<Keys> {
+        let (path, check) = (self.path.join(KEY), self.path.join(CHECK));
+        let accepts = accepts || self.spaces()?.is_empty();
+        if !accepts && path.try_exists().is_ok_and(|exists| !exists) {
+            return Err(Error::KeyLost { path, is_missing: true });
+        }
+        let keys = Keys::open(&path, passphrase)?;
+        let public = keys.device().device();
+        match fs::read_to_string(&check).ok().and_then(|text| parse_hex(text.trim())) {
+            Some(stored) if stored == public.0 => {}
+            Some(_) if !accepts => return Err(Error::KeyLost { path, is_missing: false }),
+            // Release 0.1.0 wrote no checksum. After a full disk or a power cut, the next opening writes it.
+            _ => drop(fs::write(&check, format!("{public}\n"))),
+        }
+        self.note_key_file();
+        Ok(keys)
+    }
+
+    fn hash_key_file(&self) -> Option<blake3::Hash> {
+        fs::read(self.path.join(KEY)).ok().map(|bytes| blake3::hash(&bytes))
+    }
+
+    fn note_key_file(&self) {
+        *self.key_file.lock().unwrap_or_else(PoisonError::into_inner) = self.hash_key_file();
+    }
+
+    pub(crate) fn is_key_intact(&self) -> bool {
+        *self.key_file.lock().unwrap_or_else(PoisonError::into_inner) == self.hash_key_file()
     }
 
     /// Puts the secret under another passphrase, or under none.
     pub(crate) fn protect(&self, keys: &Keys, passphrase: Option<&Passphrase>) -> Result<()> {
-        Ok(keys.keep(&self.path.join(KEY), passphrase)?)
+        keys.keep(&self.path.join(KEY), passphrase)?;
+        self.note_key_file();
+        Ok(())
     }
 
     #[cfg(feature = "webrtc")]
@@ -89,6 +124,11 @@ impl Directory {
         }
         spaces.sort_unstable();
         Ok(spaces)
+    }
+
+    /// The name of a space, read without a write to its file.
+    pub(crate) fn name_of(&self, space: &SpaceId) -> Option<String> {
+        String::from_utf8(Remains::open(&self.file(space)).ok()?.host(fact::NAME.as_bytes())?).ok()
     }
 
     pub(crate) fn file(&self, space: &SpaceId) -> PathBuf {

@@ -263,6 +263,31 @@ impl ListView {
         Ok(id)
     }
 
+    /// [`ListView::push_once`] for many items, with one read of the list. Returns how many were new.
+    pub fn push_all_once<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        values: Vec<(OnceKey, Value)>,
+    ) -> Result<usize, W::Error> {
+        let (mut last, mut pushed) = (self.whole(rows)?.items.pop().map(|placed| placed.spot), 0);
+        for (key, value) in values {
+            let row = self.row(ItemId(key.cut()), VALUE)?;
+            if !rows.entries(&row)?.is_empty() {
+                continue;
+            }
+            pushed += 1;
+            last = Spot::run_between(last.as_ref(), None, rows.fresh(), 1).and_then(|mut spots| spots.pop());
+            if let Some(spot) = &last {
+                rows.put(row, encode_home(spot, &value)?)?;
+            } else {
+                // The positions have become too long. A single push makes room.
+                self.push_once(rows, &key, value)?;
+                last = self.whole(rows)?.items.pop().map(|placed| placed.spot);
+            }
+        }
+        Ok(pushed)
+    }
+
     /// Gives an item another value. One that is not there is an error.
     pub fn set<W: WriteRows>(
         &self,

@@ -124,7 +124,9 @@ fn entries<'a>(key: &RowKey, live: &'a [Entry]) -> impl DoubleEndedIterator<Item
     let place = Place::from_bytes(key.element());
     live.iter().filter_map(move |entry| {
         let value = Value::decode(&entry.payload).ok()?;
-        Some(LogEntry { place: place?, author: entry.dot.replica, time: entry.timestamp(), value })
+        // An entry that was imported or restored keeps the time of its first write.
+        let time = entry.timestamp().min(place?.time);
+        Some(LogEntry { place: place?, author: entry.dot.replica, time, value })
     })
 }
 
@@ -159,6 +161,16 @@ impl LogView {
         let key = self.0.row(&place.to_bytes()).map_err(DataError::from)?;
         rows.put(key, payload)?;
         Ok(place)
+    }
+
+    /// Writes an exported entry at its old place, unless that place is taken. Returns whether it wrote.
+    pub fn import<W: WriteRows>(&self, rows: &mut W, place: Place, value: &Value) -> Result<bool, W::Error> {
+        let key = self.0.row(&place.to_bytes()).map_err(DataError::from)?;
+        let is_free = rows.entries(&key)?.is_empty();
+        if is_free {
+            rows.put(key, rows_of::payload_of(value)?)?;
+        }
+        Ok(is_free)
     }
 
     /// Visits entries from a place on, or all, in order, until the visitor breaks.

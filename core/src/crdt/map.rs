@@ -6,6 +6,8 @@
 //! has seen; the one with the largest (timestamp, dot) is shown, the others wait in [`LwwMapView::conflicts`] until the
 //! next put to the key. It is a multi-value map that shows one value.
 //!
+//! A whole number is one key in all its [spellings](Value::spellings). A row keeps the spelling that created it.
+//!
 //! Concurrent cases:
 //! * *Put and put*: the newest shows; a put that has seen another always beats it, whatever the clocks say.
 //! * *Put and remove*: **the put wins**, even if the remove came later by the clock. A removal only kills what its writer
@@ -41,7 +43,7 @@ impl LwwMapView {
         key: impl Into<Value>,
         value: impl Into<Value>,
     ) -> Result<(), W::Error> {
-        rows.put(rows_of::row_of(&self.0, &key.into())?, rows_of::payload_of(&value.into())?)
+        rows.put(rows_of::find_row(&self.0, rows, &key.into())?, rows_of::payload_of(&value.into())?)
     }
 
     /// Sets the value of a key from typed data; see [`to_value`].
@@ -63,23 +65,23 @@ impl LwwMapView {
         time_to_live: Duration,
     ) -> Result<(), W::Error> {
         let payload = rows_of::payload_for(rows, &rows_of::payload_of(&value.into())?, time_to_live)?;
-        rows.put(rows_of::row_of(&self.0, &key.into())?, payload)
+        rows.put(rows_of::find_row(&self.0, rows, &key.into())?, payload)
     }
 
     /// When what [`LwwMapView::get`] shows expires, if it does, in milliseconds since 1970.
     pub fn expires<R: ReadRows>(&self, rows: &R, key: impl Into<Value>) -> Result<Option<u64>, R::Error> {
-        let row = rows_of::row_of(&self.0, &key.into())?;
+        let row = rows_of::find_row(&self.0, rows, &key.into())?;
         Ok(rows_of::newest(&rows.entries(&row)?).and_then(|newest| expiry(row.kind(), &newest.payload)))
     }
 
     /// Removes a key as far as the writer sees it. Nothing is written for one that is not there.
     pub fn remove<W: WriteRows>(&self, rows: &mut W, key: impl Into<Value>) -> Result<(), W::Error> {
-        rows.remove(rows_of::row_of(&self.0, &key.into())?)
+        rows.remove(rows_of::find_row(&self.0, rows, &key.into())?)
     }
 
     /// The newest value of a key.
     pub fn get<R: ReadRows>(&self, rows: &R, key: impl Into<Value>) -> Result<Option<Value>, R::Error> {
-        let entries = rows.entries(&rows_of::row_of(&self.0, &key.into())?)?;
+        let entries = rows.entries(&rows_of::find_row(&self.0, rows, &key.into())?)?;
         Ok(rows_of::newest_first(&entries).next())
     }
 
@@ -94,8 +96,8 @@ impl LwwMapView {
 
     /// The values that were put at the same time as the newest and lost, newest first.
     pub fn conflicts<R: ReadRows>(&self, rows: &R, key: impl Into<Value>) -> Result<Vec<Value>, R::Error> {
-        let entries = rows.entries(&rows_of::row_of(&self.0, &key.into())?)?;
-        Ok(rows_of::newest_first(&entries).skip(1).collect())
+        let entries = rows.entries(&rows_of::find_row(&self.0, rows, &key.into())?)?;
+        Ok(rows_of::conflicts(&entries))
     }
 
     /// Whether the key has a value.

@@ -10,7 +10,7 @@
 //!
 //! | row | element | payload |
 //! |---|---|---|
-//! | record: kind 12, path `once`, or `react` for what reactions did | 20 bytes: hash of the key | none |
+//! | record: kind 12, path `once`, or `react` for what reactions did | 20 bytes: hash of the key | none, or a note such as a hash of the acts |
 //! | counter | 20 bytes: hash of the key and a number | what was added (canonical varint, zigzag); 0 once a reset has seen it |
 //!
 //! Concurrent cases of a counter. *Try and try*: they count once; if they differ, the newest. *Try and reset*: a reset leaves
@@ -87,6 +87,11 @@ impl OnceView {
             rows.put(row, Payload::default())?;
         }
         Ok(is_first)
+    }
+
+    /// The row that records a key. The caller may keep a note in its payload.
+    pub fn record(&self, key: &OnceKey) -> Result<RowKey, DataError> {
+        key.row(&self.0)
     }
 
     /// How many keys are recorded. Reads all of them.

@@ -282,6 +282,25 @@ impl QueueView {
         Ok(id)
     }
 
+    /// Writes an exported job with its stage, tries and last error, unless it is there. Returns whether it wrote.
+    pub fn import<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        id: &JobId,
+        value: &Value,
+        (stage, tries, trouble): (Stage, u32, Option<&str>),
+    ) -> Result<bool, W::Error> {
+        if self.get(rows, id)?.is_some() {
+            return Ok(false);
+        }
+        self.put(rows, id, value, &Terms::default())?;
+        match (&stage, tries) {
+            (Stage::Open(0), 0) => rows.remove(self.state_row(id)?)?,
+            _ => self.put_state(rows, id, None, &State { stage, tries, trouble: trouble.map(short) })?,
+        }
+        Ok(true)
+    }
+
     fn put<W: WriteRows>(
         &self,
         rows: &mut W,

@@ -73,7 +73,7 @@ impl LwwRegisterView {
 
     /// The values that were written at the same time as the newest and lost, newest first.
     pub fn conflicts<R: ReadRows>(&self, rows: &R) -> Result<Vec<Value>, R::Error> {
-        Ok(values(&self.0, rows)?.into_iter().skip(1).collect())
+        Ok(rows_of::conflicts(&rows.entries(&rows_of::only_row(&self.0))?))
     }
 }
 

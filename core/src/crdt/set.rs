@@ -30,7 +30,7 @@ pub type OrSet = Standalone<OrSetView>;
 impl OrSetView {
     /// Adds an element. One that is already there is added anew, so that this add survives a concurrent removal.
     pub fn insert<W: WriteRows>(&self, rows: &mut W, element: impl Into<Value>) -> Result<(), W::Error> {
-        rows.put(rows_of::row_of(&self.0, &element.into())?, Payload::default())
+        rows.put(rows_of::find_row(&self.0, rows, &element.into())?, Payload::default())
     }
 
     /// Adds an element for some time; see [`expiry`](crate::row::expiry()). Where others add it too it stays until the last of
@@ -42,17 +42,17 @@ impl OrSetView {
         time_to_live: Duration,
     ) -> Result<(), W::Error> {
         let payload = rows_of::payload_for(rows, &Payload::default(), time_to_live)?;
-        rows.put(rows_of::row_of(&self.0, &element.into())?, payload)
+        rows.put(rows_of::find_row(&self.0, rows, &element.into())?, payload)
     }
 
     /// Removes an element as far as the writer sees it. Nothing is written for one that is not there.
     pub fn remove<W: WriteRows>(&self, rows: &mut W, element: impl Into<Value>) -> Result<(), W::Error> {
-        rows.remove(rows_of::row_of(&self.0, &element.into())?)
+        rows.remove(rows_of::find_row(&self.0, rows, &element.into())?)
     }
 
     /// Whether the element is there.
     pub fn contains<R: ReadRows>(&self, rows: &R, element: impl Into<Value>) -> Result<bool, R::Error> {
-        Ok(!rows.entries(&rows_of::row_of(&self.0, &element.into())?)?.is_empty())
+        Ok(!rows.entries(&rows_of::find_row(&self.0, rows, &element.into())?)?.is_empty())
     }
 
     /// Visits elements in order until the visitor breaks.

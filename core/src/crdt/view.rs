@@ -7,7 +7,7 @@ use core::ops::ControlFlow;
 use core::time::Duration;
 
 use crate::error::KeyError;
-use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows};
+use crate::row::{DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, WriteRows};
 use crate::value::{Value, ValueError, encode_element};
 
 /// A view over one object. With it a type of your own gets a [`Standalone`](super::Standalone) value for nothing.
@@ -117,6 +117,31 @@ pub(super) fn clear<W: WriteRows>(object: &Object, rows: &mut W) -> Result<(), W
 /// The row of a key or element.
 pub(super) fn row_of(object: &Object, element: &Value) -> Result<RowKey, DataError> {
     Ok(object.row(&encode_element(element)?)?)
+}
+
+/// The row that holds a key in any of its [spellings](Value::spellings), or else the row of this spelling.
+pub(super) fn find_row<R: ReadRows>(object: &Object, rows: &R, key: &Value) -> Result<RowKey, R::Error> {
+    let exact = row_of(object, key)?;
+    let Some([int, float, text]) = key.spellings() else { return Ok(exact) };
+    // The elements of a set are values, so text differs from a number there.
+    let others = match (exact.kind() == Kind::LWW_MAP, *key == text) {
+        (true, _) => &[int, float, text][..],
+        (false, false) => &[int, float],
+        (false, true) => return Ok(exact),
+    };
+    for spelling in [key].into_iter().chain(others.iter().filter(|other| *other != key)) {
+        if let Ok(row) = row_of(object, spelling)
+            && !rows.entries(&row)?.is_empty()
+        {
+            return Ok(row);
+        }
+    }
+    Ok(exact)
+}
+
+/// The values of a row that differ from the winner and from each other, newest first.
+pub(super) fn conflicts(entries: &[Entry]) -> Vec<Value> {
+    Value::distinct(newest_first(entries)).into_iter().skip(1).collect()
 }
 
 /// The one row of an object that has only one.

@@ -175,7 +175,8 @@ impl<S: Store> Engine<S> {
         // What stands on all that its author had seen fits only those who have seen just that, and may never fit here.
         let fits_few = matches!(received.delta.deps, Deps::Digest(_));
         let mut queue = VecDeque::from([received]);
-        match self.space.apply_received(self.now, &mut queue, false)? {
+        let author = queue.front().map(|received| received.device);
+        match self.space.apply_received(self.now, &mut queue, false, author)? {
             Applied::Done(0) => {
                 self.space.stats.gossip_duplicates += 1;
                 return Ok(Verdict::Ignore);
@@ -235,7 +236,8 @@ impl<S: Store> Engine<S> {
                 let Some(run) = self.early.runs.remove(&key) else { continue };
                 self.early.bytes -= size(&run);
                 let mut queue: VecDeque<Received> = run.into();
-                match self.space.apply_received(self.now, &mut queue, false) {
+                let author = queue.front().map(|received| received.device);
+                match self.space.apply_received(self.now, &mut queue, false, author) {
                     Ok(Applied::Done(count)) => {
                         self.space.stats.deltas_from_gossip += count;
                         progress |= count > 0;

@@ -10,6 +10,7 @@ mod flight;
 mod forks;
 mod gossip;
 mod index;
+mod members;
 mod pasts;
 mod presence;
 mod replay;
@@ -28,13 +29,14 @@ pub use crate::boundary::{
 };
 use crate::clock::{Timestamp, VersionVector};
 use crate::crdt::Counters;
-use crate::id::{DeviceKey, Dot, ReplicaId, Root, SpaceId};
+use crate::id::{Dot, ReplicaId, Root, SpaceId};
 use crate::identity::Identity;
 use crate::limits::FRAME_BYTES;
 pub use crate::planted::{Planted, Rule};
 use crate::recording::What;
 pub use crate::row::Undone;
 use crate::row::{Entry, RowKey};
+pub use crate::state::quota::quota_bytes;
 pub use crate::state::{
     Arrived, Moment, OpenError, ReadError, Reader, Snapshot, Transaction, WriteError, Writers, Written,
     arrived,
@@ -294,48 +296,6 @@ impl<S: Store> Engine<S> {
     /// Dots of entries that an unfinished bulk sync has fetched; invisible to reads.
     pub fn staged(&self) -> Result<Vec<Dot>, StoreError> {
         self.space.staged(usize::MAX)
-    }
-
-    /// Says whose writes count in a closed space: see [`crate::members`]. Until it is said, nobody's do. An open space does not ask.
-    /// Where a writer ends who did not before, streams end as well: what is on its way on them may be of before.
-    pub fn admit(&mut self, writers: Writers) {
-        if !self.space.id.is_closed() || self.failed.is_some() {
-            return;
-        }
-        match self.space.admit(writers) {
-            Ok(false) => {}
-            Ok(true) => {
-                for session in self.sessions.keys().copied().collect::<Vec<_>>() {
-                    self.out.push_back(Output::Disconnect { session, reason: Reason::Removal });
-                    self.forget(session);
-                }
-                self.early.clear();
-            }
-            Err(error) => self.fail(error),
-        }
-    }
-
-    /// Writes anew, in the name of this device, what a removed one wrote and does not count, as far as the log still has it. Says
-    /// how many rows that were, and the last dot of it. Rows that somebody has written since stay as they are.
-    pub fn adopt(&mut self, now: Now, device: &DeviceKey) -> Result<(usize, Option<Dot>), WriteError> {
-        self.tell_time(now);
-        if let Some(error) = &self.failed {
-            return Err(WriteError::Store(error.clone()));
-        }
-        self.space.adopt_writes(device)
-    }
-
-    /// What [`Members::remove`](crate::members::Members::remove) needs to know: how much of everybody is here.
-    pub fn written(&self) -> Written {
-        self.space.written()
-    }
-
-    /// Whether the peer of a session may write. Who may only read passes on what others signed, and what nobody signed is not taken
-    /// from it.
-    pub fn trust(&mut self, session: SessionId, may_write: bool) {
-        if let Some(session) = self.sessions.get_mut(&session) {
-            session.may_write = may_write;
-        }
     }
 
     /// The app has seen [what was held](Event::Held): the next bulk that removes much passes.

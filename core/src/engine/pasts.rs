@@ -2,7 +2,9 @@
 
 use alloc::vec::Vec;
 
+use crate::clock::VersionVector;
 use crate::engine::Engine;
+use crate::history::Recent;
 use crate::id::{DeviceKey, ReplicaId};
 use crate::pasts::{Elements, Pasts};
 use crate::store::{Store, StoreError};
@@ -15,6 +17,33 @@ impl<S: Store> Engine<S> {
             Some(error) => Err(error.clone()),
             None => self.space.pasts(places, most),
         }
+    }
+
+    /// The changes since a time in milliseconds since 1970, and whether the store's history reaches back that far.
+    pub fn recent(&mut self, millis: u64) -> Result<(Recent, bool), StoreError> {
+        self.space.recent(millis)
+    }
+
+    /// The version at a time, by the writers' clocks. Changes that the log lacks count as earlier.
+    pub fn version_as_of(&self, millis: u64) -> Result<VersionVector, StoreError> {
+        self.space.version_as_of(millis)
+    }
+
+    /// Whether the log certainly has all changes of a device after a version, with all that they deleted.
+    pub fn can_take_back(&self, device: &DeviceKey, version: &VersionVector) -> Result<bool, StoreError> {
+        self.space.can_take_back(device, version)
+    }
+
+    /// Empties the log and the undo history. Peers that are behind get a snapshot instead.
+    pub fn forget_history(&mut self) -> Result<(), StoreError> {
+        self.space.forget_history()
+    }
+
+    /// Sets the hybrid clock back if it is over an hour ahead of the wall clock. Call it before a write.
+    ///
+    /// Otherwise a device whose clock was once a year ahead would win every conflict for a year.
+    pub fn correct_clock(&mut self, wall_ms: u64) {
+        self.space.correct_clock(wall_ms);
     }
 
     /// The device that writes under an id, if anything of that id is known here.

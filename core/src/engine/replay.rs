@@ -134,7 +134,7 @@ impl Engine<MemoryStore> {
             nonce: Nonce([0; 16]),
             replaces: Vec::new(),
         };
-        match self.space.apply_received(now, &mut VecDeque::from([received]), true) {
+        match self.space.apply_received(now, &mut VecDeque::from([received]), true, None) {
             Ok(Applied::Done(1)) => Ok(()),
             Ok(Applied::Missing) => Err("something that it had seen or killed is not there".into()),
             Ok(Applied::Fork { .. }) => Err("its author has another change of that name".into()),

@@ -385,7 +385,7 @@ fn a_history_that_no_hello_named_is_seen_before_its_bulk_counts() {
             core::ops::ControlFlow::Continue(())
         })
         .unwrap();
-    assert_eq!(pair.engines[0].space.apply_received(NOW, &mut heard, true), Ok(Applied::Done(1)));
+    assert_eq!(pair.engines[0].space.apply_received(NOW, &mut heard, true, None), Ok(Applied::Done(1)));
     pair.save();
     pair.carry(2, |to, message| {
         if to == 0 && matches!(message, Message::Offer(_)) {

@@ -270,7 +270,7 @@ impl Lawful for LwwMapView {
             };
             values(record, put, |update| Self::about(update) == int(key))
         };
-        let all = (0..KEYS).map(|key| (int(key), values_of(key)));
+        let all = (0..KEYS).map(|key| (int(key), Value::distinct(values_of(key))));
         let shown: BTreeMap<_, _> = all.filter(|(_, values)| !values.is_empty()).collect();
         let newest = shown.iter().map(|(key, values)| (key.clone(), values[0].clone())).collect();
         (shown, newest)
@@ -335,7 +335,7 @@ impl Lawful for LwwRegisterView {
     }
 
     fn expected(record: &Record<'_, RegisterUpdate>) -> Self::Read {
-        let mut values = register_values(record).into_iter();
+        let mut values = Value::distinct(register_values(record)).into_iter();
         (values.next(), values.collect())
     }
 }

@@ -12,7 +12,48 @@ use crate::identity::Identity;
 use crate::limits::{MEMBER_BYTES_MADE, MEMBER_ENDS};
 use crate::state::{Ends, Written, end_of};
 
+/// An invitation that was neither used nor cancelled.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Invitation {
+    /// The public key of its secret.
+    pub id: DeviceKey,
+    /// The role that it grants.
+    pub role: Role,
+    /// The admin that made it.
+    pub by: DeviceKey,
+    /// When it expires, in milliseconds since 1970.
+    pub until_ms: u64,
+}
+
 impl Members {
+    fn open_invitations(&self) -> impl Iterator<Item = (RecordId, Invitation)> + '_ {
+        self.records.iter().filter_map(|(id, record)| match record.body {
+            Body::Invite { by, key, role, until_ms } if self.is_valid(id) => {
+                Some((*id, Invitation { id: key, role, by: self.holder(&by)?.0, until_ms }))
+            }
+            _ => None,
+        })
+    }
+
+    /// The invitations that can still be used at a time.
+    pub fn invitations(&self, now_ms: u64) -> Vec<Invitation> {
+        self.open_invitations().map(|(_, it)| it).filter(|it| it.until_ms >= now_ms).collect()
+    }
+
+    /// Cancels an invitation. Any admin may.
+    pub fn cancel(
+        &mut self,
+        invitation: &DeviceKey,
+        identity: &dyn Identity,
+    ) -> Result<Vec<Record>, Refused> {
+        let by = self.admin(&identity.device())?;
+        let open = self.open_invitations().filter(|(_, it)| it.id == *invitation);
+        let removals: Vec<Body> =
+            open.map(|(of, _)| Body::Removal { by, of, ends: Ended::default() }).collect();
+        if removals.is_empty() { Err(Refused::Used) } else { self.say(removals, identity) }
+    }
+
     /// Lets a device in, or gives it another role beside the one that it has.
     pub fn grant(
         &mut self,
@@ -132,7 +173,7 @@ impl Members {
 
     /// How much is known of the ids under a record, and under those that rest on it, as far as it counts now: what counts no more is
     /// not to count again because whoever said so is removed.
-    fn known_under(&self, of: &RecordId, written: &Written) -> Ended {
+    pub(super) fn known_under(&self, of: &RecordId, written: &Written) -> Ended {
         let below = self.writing(|id| self.chain(id).any(|above| above == *of));
         let known = written.0.iter().filter_map(|(grant, replica, seq)| {
             let end = end_of(below.get(grant)?.as_ref(), replica).min(*seq);

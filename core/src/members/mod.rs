@@ -21,6 +21,7 @@ mod change;
 pub mod gate;
 mod quota;
 mod record;
+mod revise;
 #[cfg(test)]
 mod tests;
 
@@ -39,6 +40,7 @@ use crate::identity::{Genesis, Identity};
 use crate::limits::{MEMBER_BYTES, MEMBER_DEPTH, MEMBER_NAME_BYTES, MEMBER_RECORDS};
 use crate::state::{Ends, Writers};
 
+pub use change::Invitation;
 use quota::Quota;
 use record::{Body, Name};
 pub use record::{NoRole, Record, Role};
@@ -97,6 +99,8 @@ pub struct Members {
     quotas: BTreeMap<RecordId, Quota>,
     /// Somebody was removed since what the silenced said was forgotten last.
     may_be_silenced: bool,
+    /// Own removals that an earlier one has replaced. See [`Members::reassert`].
+    displaced: Vec<Body>,
 }
 
 /// A record counts no more.
@@ -122,6 +126,7 @@ impl Members {
             removed: Vec::new(),
             quotas: BTreeMap::new(),
             may_be_silenced: false,
+            displaced: Vec::new(),
         }
     }
 
@@ -204,8 +209,14 @@ impl Members {
     /// Whose writes count, for the engine of a device: all that were ever let in to write, up to where they were removed.
     pub fn writers(&self, own: &DeviceKey) -> Writers {
         let grants = self.writing(|_| true);
+        let quotas = self.quotas_of_others(own);
         let own = self.grants(own).filter(|(_, role)| *role >= Role::Write).map(|(id, _)| id);
-        Writers { own: own.min_by_key(|id| (self.chain(id).count(), *id)), grants, removals: self.removals() }
+        Writers {
+            own: own.min_by_key(|id| (self.chain(id).count(), *id)),
+            grants,
+            removals: self.removals(),
+            quotas,
+        }
     }
 
     /// Names all that was said of where writers end; zeros when nothing was.
@@ -344,7 +355,10 @@ impl Members {
         if bytes - freed > MEMBER_BYTES {
             return Err(Refused::Full);
         }
-        rival.iter().for_each(|rival| self.take_out(rival));
+        if let Some(rival) = &rival {
+            self.note_displaced(rival, &record.body, identity);
+            self.take_out(rival);
+        }
         self.sorts[sort] = bytes - freed;
         let body = record.body.clone();
         self.records.insert(id, record);

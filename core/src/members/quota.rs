@@ -4,8 +4,7 @@
 //! what it wrote. Whoever writes without end fills the disks of all.
 //!
 //! Idea: whoever is above a member says how much it may have here, in a record like any other, so all devices know the same
-//! number. What that means is up to whoever hears the member: it is heard slowly while it has more. Nothing that was taken in is ever
-//! given up for it.
+//! number. Each engine checks it before it applies that member's changes. Changes that were applied are never taken back for it.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -14,6 +13,7 @@ use super::record::Body;
 use super::{Members, Record, Refused};
 use crate::id::{DeviceKey, RecordId};
 use crate::identity::Identity;
+use crate::state;
 
 /// What somebody said about a quota. The greatest counts: that of whoever is highest in the tree, of theirs the last, of two that
 /// were said apart the stricter.
@@ -44,6 +44,12 @@ impl Members {
         // Whoever is let in by several may have what the most generous of them gives: another one takes nothing away.
         let each = given.map(|(id, _)| self.quotas.get(&id).and_then(Quota::bytes));
         each.reduce(|one, other| Some(one?.max(other?))).flatten()
+    }
+
+    pub(super) fn quotas_of_others(&self, own: &DeviceKey) -> Vec<state::quota::Quota> {
+        let limited =
+            self.quotas.keys().filter_map(|grant| Some(self.holder(grant)?.0)).filter(|device| device != own);
+        limited.filter_map(|device| Some(state::quota::Quota::new(device, self.quota(&device)?))).collect()
     }
 
     pub(super) fn heed_quota(&mut self, by: &RecordId, grant: RecordId, number: u32, bytes: Option<u64>) {

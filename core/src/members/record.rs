@@ -102,8 +102,8 @@ impl Body {
         }
     }
 
-    /// Whether it is kept instead of another one in the same place. Of quotas the last; of removals, of which nobody who means well makes
-    /// two, any one that all agree on.
+    /// Whether it is kept instead of another one in the same place. Of quotas the last; of removals the one with the smaller id:
+    /// see [`super::revise`].
     pub(super) fn replaces(&self, other: &Self, is_smaller: bool) -> bool {
         match (self, other) {
             (Self::Quota { number, bytes, .. }, Self::Quota { number: last, bytes: before, .. }) => {
@@ -143,6 +143,6 @@ impl Record {
     }
 }
 
-fn name(space: &SpaceId, body: &Body) -> RecordId {
+pub(super) fn name(space: &SpaceId, body: &Body) -> RecordId {
     RecordId(hash(domain::RECORD, &[&space.0, &codec::encode(body)]))
 }

@@ -318,3 +318,27 @@ fn all_stays_that_many_wrote_below_a_removed_admin() {
     let again = Members::decode(members.space(), &members.encode(), &device(9)).expect("it fits");
     assert_eq!(again.root(), members.root());
 }
+
+/// An owner restored last night's backup and revoked a member there. The earlier removal won in half of all cases.
+#[test]
+fn of_two_removals_by_one_admin_the_later_counts() {
+    let (owner, replica) = (device(OWNER), ReplicaId::from_u128(2));
+    let mut backup = begun();
+    backup.grant(key(2), Role::Write, "bo", &owner).expect("the owner may");
+    let grant = *backup.writers(&key(2)).grants.keys().find(|(_, of)| *of == key(2)).expect("it writes");
+    let mut reasserted = 0;
+    for time in 1..=16 {
+        let [(mut first, early), (mut second, late)] = [(9, time), (4, time + HOUR)].map(|(seq, time)| {
+            let mut members = backup.clone();
+            let records = members.revoke(&key(2), &Written(vec![(grant, replica, seq)]), None, time, &owner);
+            (members, records.expect("the owner may"))
+        });
+        second.take_in(early, &owner).1.expect("sound");
+        let again = second.reassert(&owner);
+        reasserted += again.len();
+        first.take_in([late, again].concat(), &owner).1.expect("sound");
+        assert_eq!((first.reassert(&owner), first.root()), (Vec::new(), second.root()));
+        assert_eq!(first.writers(&key(OWNER)).grants[&grant].as_ref().map(|ends| ends[&replica]), Some(4));
+    }
+    assert!((1..16).contains(&reasserted), "both orders of ids occur");
+}

@@ -163,6 +163,11 @@ impl Feed {
         Self { retention, oldest: 1, first: 1, next: 1, bytes: 0, start, end: start }
     }
 
+    /// The same feed without its records. Only a cursor at its end stays valid.
+    pub(super) const fn emptied(self) -> Self {
+        Self { oldest: self.next, first: self.next, bytes: 0, start: self.end, ..self }
+    }
+
     const fn is_on(&self) -> bool {
         self.retention.bytes > 0
     }

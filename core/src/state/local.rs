@@ -22,8 +22,8 @@ use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, DEPS, 
 use crate::planted::Rule;
 use crate::row::expiry::{is_expired, show_lasting};
 use crate::row::{
-    DataError, Delta, Deps, DotRuns, Entry, Object, Payload, Put, ReadRows, RowKey, VisitRows, WriteRows,
-    Writes, scan_under,
+    DataError, Delta, Deps, DotRuns, Entry, Kind, Object, Payload, Put, ReadRows, RowKey, VisitRows,
+    WriteRows, Writes, scan_under,
 };
 use crate::state::feed::Origin;
 use crate::state::head::Incarnation;
@@ -90,6 +90,21 @@ impl<S: Store> Snapshot<S> {
     /// Reads it, as often as wanted; all reads see the same moment.
     pub fn reader(&self) -> Reader<'_, S> {
         Reader { overlay: &self.overlay, wall_ms: self.wall_ms }
+    }
+
+    /// The first row of each object that has an unexpired row, in key order. Skips all other rows.
+    pub fn first_rows(&self) -> Result<Vec<RowKey>, StoreError> {
+        let (mut rows, mut from) = (Vec::new(), Some(Vec::new()));
+        while let Some(first) = from.take() {
+            self.visit_rows(&first, &mut |key, entries| {
+                self.reader().show(key, entries, &mut |key, _| {
+                    from = Some(key.object().end());
+                    rows.push(key.clone());
+                    ControlFlow::Break(())
+                })
+            })?;
+        }
+        Ok(rows)
     }
 
     /// Visits live rows from a key on, in key order; all of them from nothing on. Expired ones are among them.
@@ -199,9 +214,36 @@ pub struct Transaction<'a, S> {
     staged: BTreeMap<RowKey, Option<Payload>>,
     /// How many fresh names it gave.
     names: u64,
+    forces: bool,
+    /// Rows that were put while `forces` was set.
+    forced: Vec<RowKey>,
 }
 
 impl<S: Store> Transaction<'_, S> {
+    /// Sets whether [`Self::drop_unchanged`] keeps the puts that follow.
+    pub const fn force(&mut self, forces: bool) {
+        self.forces = forces;
+    }
+
+    /// Drops each put whose row already holds that value and no other. Returns whether it dropped any.
+    ///
+    /// A put into a row with conflicting values stays, because it resolves the conflict.
+    pub fn drop_unchanged(&mut self) -> Result<bool, WriteError> {
+        let mut unchanged = Vec::new();
+        for (key, payload) in &self.staged {
+            let Some(value) = payload.as_ref().and_then(|payload| plain_value(key, payload)) else {
+                continue;
+            };
+            let live = self.reader.entries(key)?;
+            let is_equal = |entry: &Entry| plain_value(key, &entry.payload) == Some(value);
+            if !live.is_empty() && live.iter().all(is_equal) && !self.forced.contains(key) {
+                unchanged.push(key.clone());
+            }
+        }
+        unchanged.iter().for_each(|key| drop(self.staged.remove(key)));
+        Ok(!unchanged.is_empty())
+    }
+
     /// Rows written so far between two keys, as reads see them.
     fn staged(&self, first: &[u8], end: &[u8]) -> impl DoubleEndedIterator<Item = (&RowKey, Option<Entry>)> {
         let rows = self.staged.range::<[u8], _>((Bound::Included(first), Bound::Excluded(end)));
@@ -265,6 +307,9 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
     }
 
     fn put(&mut self, key: RowKey, payload: Payload) -> Result<(), WriteError> {
+        if self.forces {
+            self.forced.push(key.clone());
+        }
         self.staged.insert(key, Some(payload));
         Ok(())
     }
@@ -272,6 +317,19 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
     fn remove(&mut self, key: RowKey) -> Result<(), WriteError> {
         self.staged.insert(key, None);
         Ok(())
+    }
+}
+
+/// The value and expiry in a payload. `None` for kinds where repeating a payload has a meaning, such as renewing a claim.
+fn plain_value<'a>(key: &RowKey, mut payload: &'a [u8]) -> Option<&'a [u8]> {
+    match key.kind() {
+        Kind::LWW_MAP | Kind::LWW_REGISTER | Kind::MV_REGISTER | Kind::OR_SET | Kind::FLAG => Some(payload),
+        // The value of an item follows its position.
+        Kind::LIST if key.element().last() == Some(&1) => {
+            let position = usize::try_from(codec::number::take(&mut payload).ok()?).ok()?;
+            payload.get(position..)
+        }
+        _ => None,
     }
 }
 
@@ -320,8 +378,9 @@ impl<S: Store> Space<S> {
         let mut clock = self.clock;
         let time = self.pending.as_ref().map_or_else(|| clock.tick(now.wall_ms), |pending| pending.timestamp);
         let reader = Reader { overlay: &self.overlay, wall_ms: now.wall_ms };
-        let (staged, names) = Default::default();
-        let mut transaction = Transaction { reader, own, provisional: (shown, time), staged, names };
+        let (staged, names, forces, forced) = Default::default();
+        let mut transaction =
+            Transaction { reader, own, provisional: (shown, time), staged, names, forces, forced };
         let result = write(&mut transaction)?;
         let writes = Writes { rows: transaction.staged, names: transaction.names };
         let dot = self.apply_local(now, own, writes).map_err(E::from)?;

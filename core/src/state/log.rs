@@ -114,7 +114,7 @@ pub(super) struct Start {
     pub(super) replica: ReplicaId,
     pub(super) first_seq: u64,
     pub(super) last_seq: u64,
-    timestamp: Timestamp,
+    pub(super) timestamp: Timestamp,
     pub(super) fate: Fate,
     /// Bytes of the delta, and of what is kept with it.
     size: usize,
@@ -212,7 +212,12 @@ impl<S: Store> Space<S> {
         self.overlay.put(Table::Log, arrival, stored.encode());
         self.log.next += 1;
         self.log.bytes += size;
-        while self.log.bytes > self.log_limit {
+        self.trim_log(self.log_limit)
+    }
+
+    /// Drops the oldest deltas until the log has at most `bytes`.
+    pub(super) fn trim_log(&mut self, bytes: u64) -> Result<(), StoreError> {
+        while self.log.bytes > bytes {
             let key = self.log.first.to_be_bytes();
             let value = self.overlay.get(Table::Log, &key)?;
             let oldest = value.ok_or(CodecError::Malformed).and_then(|value| Start::decode(&value));

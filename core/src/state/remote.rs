@@ -49,7 +49,7 @@ pub(crate) struct Received {
 pub(crate) enum Applied {
     /// So many were applied (known ones do not count). What is left waits for a signature.
     Done(u64),
-    /// A merge is under way, and they wait for it; nothing was applied.
+    /// They wait for a merge, for the disk or for room in a quota; nothing was applied.
     Later,
     /// Something before the first of them is not known here; nothing was applied.
     Missing,
@@ -98,12 +98,13 @@ fn keep_checked<'a>(prefix: impl DoubleEndedIterator<Item = &'a mut Received>) {
 
 impl<S: Store> Space<S> {
     /// Applies as much of `queue` as signatures vouch for, all of it or nothing. `replay` says that the order is that of
-    /// a log.
+    /// a log. The deltas wait if they exceed the [quota](super::quota) of `sender`.
     pub(crate) fn apply_received(
         &mut self,
         now: Now,
         queue: &mut VecDeque<Received>,
         replay: bool,
+        sender: Option<DeviceKey>,
     ) -> Result<Applied, StoreError> {
         let waits = |received: &Received| self.waits_for_merge(&received.delta.replica);
         if self.overlay.dirty_bytes() > GATHERED_BYTES || queue.iter().any(waits) {
@@ -115,6 +116,7 @@ impl<S: Store> Space<S> {
             self.seal()?;
         }
         match self.plan(queue, Ahead::new(), replay) {
+            Ok(plan) if !self.deltas_fit(now, sender, queue, plan.len())? => Ok(Applied::Later),
             Ok(plan) => self.carry_out(now, queue, plan),
             Err(refused) => Ok(refused),
         }

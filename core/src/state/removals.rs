@@ -48,7 +48,11 @@ impl<S: Store> Space<S> {
     }
 
     /// Visits what would die, some at a time.
-    fn visit_dying(&self, theirs: &Snapshot, mut visit: impl FnMut(&[Dot])) -> Result<(), StoreError> {
+    pub(super) fn visit_dying(
+        &self,
+        theirs: &Snapshot,
+        mut visit: impl FnMut(&[Dot]),
+    ) -> Result<(), StoreError> {
         for mut span in merge::spans(theirs) {
             loop {
                 let (dying, more) =

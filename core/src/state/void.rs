@@ -64,7 +64,11 @@ impl Killed {
         if self.rows.is_empty() { Vec::new() } else { codec::encode(&self.rows) }
     }
 
-    fn decode(bytes: &[u8]) -> Result<Self, StoreError> {
+    pub(super) fn into_rows(self) -> impl Iterator<Item = (RowKey, Entry)> {
+        self.rows.into_iter().map(|dead| (dead.key, dead.entry))
+    }
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, StoreError> {
         let mut killed = Self::default();
         if !bytes.is_empty() {
             let rows: Vec<Dead> = codec::decode(bytes).map_err(overlay::damaged)?;

@@ -25,6 +25,7 @@ use crate::row::{Entry, Payload, RowKey, WriteRows as _};
 use crate::state::carried::Carried;
 use crate::state::head::Incarnation;
 use crate::state::log::{Fate, LogRecord};
+use crate::state::quota::Quota;
 use crate::state::rename::Moved;
 use crate::state::told::Replaced;
 use crate::state::void::{outlasts, runs_of};
@@ -49,6 +50,8 @@ pub struct Writers {
     pub(crate) grants: BTreeMap<(GrantTag, DeviceKey), Option<Ends>>,
     /// Names all removals that this follows from: equal for all who agree on what counts, and zeros where nobody was removed.
     pub(crate) removals: [u8; 32],
+    /// The other members that have a quota.
+    pub(crate) quotas: Vec<Quota>,
 }
 
 impl Writers {
@@ -65,6 +68,9 @@ pub struct Written(pub(crate) Vec<((GrantTag, DeviceKey), ReplicaId, u64)>);
 
 /// What a device wrote last into rows, and when; nothing where it removed them.
 type Wrote = BTreeMap<RowKey, (crate::clock::Timestamp, Option<Payload>)>;
+
+/// Revoked deltas, and the changes of rows that would repeat them.
+type Revoked = (Vec<LogRecord>, Vec<(RowKey, Option<Payload>)>);
 
 impl<S: Store> Space<S> {
     /// Whether this device may write.
@@ -145,7 +151,8 @@ impl<S: Store> Space<S> {
         }
         for (replica, live) in own {
             if !live.is_empty() || self.has_void(&replica, ended[&replica])? {
-                self.write_again(replica, ended[&replica], live)?;
+                let writes = self.revoked_writes(&replica, ended[&replica], live)?;
+                self.write_again(replica, ended[&replica], writes)?;
             }
         }
         self.counted.removals = removals;
@@ -173,9 +180,26 @@ impl<S: Store> Space<S> {
         Ok(live)
     }
 
-    /// Writes anew what a device wrote and does not count, as far as it is still known here. Says how many rows that were, and the
-    /// last dot of it.
-    pub(crate) fn adopt_writes(&mut self, of: &DeviceKey) -> Result<(usize, Option<Dot>), WriteError> {
+    /// The rows that [`Self::adopt_writes`] would write, each with whether it would be deleted.
+    pub(crate) fn adoptable(&self, of: &DeviceKey) -> Result<Vec<(RowKey, bool)>, StoreError> {
+        let mut rows = Vec::new();
+        for (replica, end) in self.ended_of(of) {
+            let (_, changes) = self.revoked_writes(&replica, end, Vec::new())?;
+            rows.extend(changes.into_iter().map(|(key, payload)| (key, payload.is_none())));
+        }
+        Ok(rows)
+    }
+
+    fn ended_of(&self, device: &DeviceKey) -> Vec<(ReplicaId, u64)> {
+        self.ended().into_iter().filter(|(replica, _)| self.is_of(device, replica)).collect()
+    }
+
+    /// Writes a device's revoked changes again, as far as the log has them. Returns the number of rows and the last dot.
+    pub(crate) fn adopt_writes(
+        &mut self,
+        of: &DeviceKey,
+        deletes: bool,
+    ) -> Result<(usize, Option<Dot>), WriteError> {
         if !self.may_write() {
             return Err(WriteError::NotAllowed);
         }
@@ -186,28 +210,48 @@ impl<S: Store> Space<S> {
         }
         self.seal()?;
         let mut rows = 0;
-        for (replica, end) in self.ended() {
-            if self.heads.get(&replica).is_some_and(|head| head.device == *of) {
-                rows += self.write_again(replica, end, Vec::new())?;
+        for (replica, end) in self.ended_of(of) {
+            let (void, mut changes) = self.revoked_writes(&replica, end, Vec::new())?;
+            changes.retain(|(_, payload)| deletes || payload.is_some());
+            // Writing again takes a new id, which ends the undo history.
+            if !changes.is_empty() {
+                rows += self.write_again(replica, end, (void, changes))?;
             }
         }
         let last = self.replica().filter(|_| rows > 0).map(|own| Dot::new(own, self.heads.seq(&own)));
         Ok((rows, last))
     }
 
-    /// Writes anew, under a new id of this device, what an id wrote beyond its end: what the log holds of it, and `live`. Rows that
-    /// somebody has written since stay as they are.
+    /// What an id wrote beyond its end, from the log and from `live`. Leaves out rows that were written since.
+    fn revoked_writes(
+        &self,
+        replica: &ReplicaId,
+        end: u64,
+        live: Vec<(RowKey, Entry)>,
+    ) -> Result<Revoked, StoreError> {
+        let mut wrote: Wrote =
+            gather(live.into_iter().map(|(key, entry)| (key, (entry.timestamp(), Some(entry.payload)))));
+        let mut void = self.logged_after(replica, end)?;
+        void.retain(|record| record.fate != Fate::Moved);
+        self.read_void(&void, &mut wrote)?;
+        let mut changes = Vec::with_capacity(wrote.len());
+        for (key, (time, payload)) in wrote {
+            let row = self.overlay.row(&key)?;
+            let is_stale = row.iter().any(|entry| entry.timestamp() > time);
+            if !is_stale && (payload.is_some() || !row.is_empty()) {
+                changes.push((key, payload));
+            }
+        }
+        Ok((void, changes))
+    }
+
+    /// Writes revoked changes again, under a new id of this device.
     fn write_again(
         &mut self,
         replica: ReplicaId,
         end: u64,
-        live: Vec<(RowKey, Entry)>,
+        (void, mut changes): Revoked,
     ) -> Result<usize, StoreError> {
-        let mut wrote: Wrote =
-            gather(live.into_iter().map(|(key, entry)| (key, (entry.timestamp(), Some(entry.payload)))));
-        let mut void = self.logged_after(&replica, end)?;
-        void.retain(|record| record.fate != Fate::Moved);
-        self.read_void(&void, &mut wrote)?;
         for record in void {
             self.replace_in_log(
                 record.size + record.killed.len(),
@@ -219,18 +263,9 @@ impl<S: Store> Space<S> {
         self.begin_own(own);
         let (moved, replaced) = (Moved { old: replica, after: end, new: own.replica }, Replaced::new());
         let mut carried = Carried::new(moved, self.carry, &self.overlay, &replaced);
-        let mut changes = Vec::with_capacity(wrote.len());
-        for (key, (time, payload)) in wrote {
-            let row = self.overlay.row(&key)?;
-            let is_stale = row.iter().any(|entry| entry.timestamp() > time);
-            match payload {
-                _ if is_stale => {}
-                Some(payload) => {
-                    let (key, payload) = carried.put(&key, &payload)?;
-                    changes.push((key, Some(payload)));
-                }
-                None if row.is_empty() => {}
-                None => changes.push((key, None)),
+        for (key, payload) in &mut changes {
+            if let Some(payload) = payload {
+                (*key, *payload) = carried.put(key, payload)?;
             }
         }
         let count = changes.len();

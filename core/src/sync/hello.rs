@@ -115,6 +115,7 @@ impl Session {
             HelloVector::Newest(entries, _) => entries.to_vec(),
         };
         let me = hello.me.map(|me| entries.get(usize::from(me)).copied().ok_or(MISBEHAVED)).transpose()?;
+        self.own_seq = me.map_or(0, |me| me.seq());
         let news = self.learn(cx, key, &entries)?;
         if !hello.reply {
             self.greet(cx, Some(&entries))?;

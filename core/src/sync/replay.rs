@@ -104,7 +104,7 @@ impl Session {
     }
 
     fn apply_queue<S: Store>(&mut self, cx: &mut Context<'_, S>) -> Result<(), End> {
-        match cx.space.apply_received(cx.now, &mut self.queue, !self.gap)? {
+        match cx.space.apply_received(cx.now, &mut self.queue, !self.gap, self.device)? {
             Applied::Done(count) => {
                 cx.space.stats.deltas_from_sync += count;
                 self.queue_bytes = self.queue.iter().map(weight).sum();

@@ -4,7 +4,7 @@ use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::boundary::{Config, Event, Now, Output, Reason, Role, SessionId, Traffic};
 use crate::clock::VersionVector;
-use crate::id::ReplicaId;
+use crate::id::{DeviceKey, ReplicaId};
 use crate::state::{Received, Space};
 use crate::store::{Store, StoreError};
 use crate::sync::deltas::Tails;
@@ -129,6 +129,11 @@ pub(crate) struct Session {
     pub(super) offer: Option<Offer>,
     /// Whether the peer may serve one: nothing in a bulk is signed by who wrote it, so only those may who could write it.
     pub(crate) may_write: bool,
+    /// The peer's device in a closed space, for its quota.
+    pub(crate) device: Option<DeviceKey>,
+    /// How much the peer had written by its last hello, and how much when its snapshot exceeded its quota.
+    pub(super) own_seq: u64,
+    pub(super) refused_at: Option<u64>,
     /// Another peer goes first, who had waited for one of its bulks in vain, or the disk had no room: until this time, or until more than
     /// so many were served.
     pub(crate) yields: (u64, u64),
@@ -202,6 +207,9 @@ impl Session {
             serving: None,
             offer: None,
             may_write: true,
+            device: None,
+            own_seq: 0,
+            refused_at: None,
             yields: (0, 0),
             brings: false,
             is_held: false,
@@ -374,6 +382,14 @@ impl Session {
     pub(crate) fn hello_soon(&mut self, now: Now, after: u64) {
         self.hello_at = Some(now.mono_ms);
         self.hello_after = self.hello_after.max(after);
+    }
+
+    /// The quotas have changed: checks again what waited for them.
+    pub(crate) fn on_new_quotas(&mut self, now: Now) {
+        self.tried = None;
+        if self.refused_at.take().is_some() {
+            self.hello_soon(now, 0);
+        }
     }
 
     /// Says hello within a second, unless it is due anyway: many causes, one hello.

@@ -90,7 +90,8 @@ impl Session {
 
     /// Whether a bulk from this peer may become part of what is here, now.
     fn takes_bulk<S: Store>(&mut self, cx: &Context<'_, S>) -> bool {
-        self.may_write && !self.is_held && !self.has_to_wait(cx)
+        // A snapshot that exceeded a quota is fetched again only after the peer has written more.
+        self.may_write && !self.is_held && self.refused_at != Some(self.own_seq) && !self.has_to_wait(cx)
     }
 
     /// Whether it is not its turn. The peer hears a hello when it is.
@@ -342,6 +343,9 @@ impl Session {
         if let Some(removed) = removed.filter(|_| cx.space.leave == Leave::Needed) {
             cx.space.events.push(Event::Held { session: id, removed });
             self.is_held = true;
+            self.give_up_bulk(cx);
+        } else if !cx.space.snapshot_fits(cx.now, self.device, &incoming)? {
+            self.refused_at = Some(self.own_seq);
             self.give_up_bulk(cx);
         } else if !self.doubt && cx.space.begin_merge(cx.now, incoming)? {
             if removed.is_some() {

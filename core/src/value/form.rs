@@ -95,6 +95,28 @@ pub(super) fn is_ambiguous(entries: &BTreeMap<String, Value>) -> bool {
     entries.len() == 1 && entries.keys().all(|key| is_reserved(key))
 }
 
+/// Whether a map with a reserved key is anywhere in a value.
+pub(super) fn has_forms(value: &Value) -> bool {
+    match value {
+        Value::List(items) => items.iter().any(has_forms),
+        Value::Map(entries) => is_ambiguous(entries) || entries.values().any(has_forms),
+        _ => false,
+    }
+}
+
+/// Replaces each map with a reserved key by what it stands for.
+pub(super) fn resolve(mut value: Value) -> Result<Value, ValueError> {
+    let within = |inner: &mut Value| resolve(core::mem::replace(inner, Value::Null)).map(|it| *inner = it);
+    match &mut value {
+        Value::List(items) => items.iter_mut().try_for_each(within).map(|()| value),
+        Value::Map(entries) => {
+            entries.values_mut().try_for_each(within)?;
+            from_entries(core::mem::take(entries), 0)
+        }
+        _ => Ok(value),
+    }
+}
+
 fn is_reserved(key: &str) -> bool {
     let name = key.trim_start_matches('$');
     name.len() < key.len() && matches!(name, "bytes" | "time" | "float")

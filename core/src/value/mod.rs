@@ -147,6 +147,22 @@ pub fn to_value<T: Serialize + ?Sized>(data: &T) -> Result<Value, ValueError> {
     data.serialize(ser::Writer::default())
 }
 
+/// Like [`to_value`], but picks the value that reads back as `data`.
+///
+/// An untyped `T`, such as `serde_json::Value`, reads a time as `{"$time": 1}`. For such a type that form becomes a time again.
+pub fn to_stored<T: Serialize + DeserializeOwned>(data: &T) -> Result<Value, ValueError> {
+    let plain = to_value(data)?;
+    if !form::has_forms(&plain) {
+        return Ok(plain);
+    }
+    let reads_back =
+        |value: &Value| from_value::<T>(value.clone()).and_then(|it| to_value(&it)).as_ref() == Ok(&plain);
+    Ok(form::resolve(plain.clone())
+        .ok()
+        .filter(|resolved| !reads_back(&plain) && reads_back(resolved))
+        .unwrap_or(plain))
+}
+
 /// Reads typed data back from a [`Value`]; the inverse of [`to_value`].
 ///
 /// A `Time` needs [`Millis`] or [`Value`]; to be read as JSON, serialise the [`Value`] instead.
@@ -168,6 +184,28 @@ impl Value {
     /// claimed. The worst are lists of maps of one entry: 4 bytes become some 600, so one payload some 40 MiB.
     pub fn decode(bytes: &[u8]) -> Result<Value, ValueError> {
         codec::decode(bytes)
+    }
+
+    /// For a whole number, the three values that name the same map key: `17`, `17.0` and `"17"`.
+    ///
+    /// Text counts only in the form in which an integer prints, so `"017"` and `"17.0"` are other keys. Beyond ±2^53 the
+    /// integer stands in for the float.
+    pub fn spellings(&self) -> Option<[Value; 3]> {
+        let number = self.as_i64().or_else(|| self.as_str()?.parse().ok())?;
+        let (int, text) = (Value::Int(number), number.to_string());
+        let float = int.as_f64().map_or(Value::Int(number), Value::Float);
+        self.as_str().is_none_or(|given| given == text).then_some([int, float, Value::Text(text)])
+    }
+
+    /// The first of each group of equal values, in their order. For a few values: the time is quadratic.
+    pub fn distinct(values: impl IntoIterator<Item = Value>) -> Vec<Value> {
+        let mut distinct = Vec::new();
+        for value in values {
+            if !distinct.contains(&value) {
+                distinct.push(value);
+            }
+        }
+        distinct
     }
 
     /// Whether this is `Null`.

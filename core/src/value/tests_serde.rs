@@ -311,6 +311,18 @@ fn json_is_natural_where_json_can() {
     assert_eq!(from_value::<serde_json::Value>(to_value(&typed).unwrap()).unwrap(), typed);
 }
 
+/// Each copy through `serde_json::Value` gained a `$`, and a time became a map.
+#[test]
+fn untyped_data_is_stored_as_it_was_read() {
+    let stored = list([Value::Time(5), map([("$time", 5.into())])]);
+    let json: serde_json::Value = from_value(stored.clone()).unwrap();
+    assert_eq!(super::to_stored(&json), Ok(stored));
+    let typed = HashMap::from([(String::from("$time"), 5)]);
+    assert_eq!(super::to_stored(&typed), to_value(&typed));
+    let new = map([("a", 2.into())]);
+    assert_eq!(super::keep_unknown::<serde_json::Value>(&map([("$time", 5.into())]), new.clone()), new);
+}
+
 #[test]
 fn millis_are_plain_integers_elsewhere() {
     assert_eq!(serde_json::to_string(&Millis(5)).unwrap(), "5");

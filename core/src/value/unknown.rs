@@ -16,7 +16,7 @@ use core::ops::Range;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Value, from_value, to_value};
+use super::{Value, from_value, to_stored};
 
 /// What `new`, data of a `T`, becomes when it takes the place of `old`: fields of `old` that `T` does not know are in it,
 /// also within maps and lists. An `old` that is no `T` leaves nothing behind.
@@ -27,7 +27,7 @@ pub fn keep_unknown<T: Serialize + DeserializeOwned>(old: &Value, new: Value) ->
     if !loses(old, &new) {
         return new;
     }
-    let Ok(known) = from_value::<T>(old.clone()).and_then(|data| to_value(&data)) else { return new };
+    let Ok(known) = from_value::<T>(old.clone()).and_then(|data| to_stored(&data)) else { return new };
     let mut unknown = 0;
     let all = carry(old, &known, &new, &mut || {
         unknown += 1;
@@ -151,6 +151,7 @@ mod tests {
     use serde::Deserialize;
 
     use super::*;
+    use crate::value::to_value;
 
     #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
     struct Card {

@@ -4,10 +4,11 @@ use std::fs::File;
 use std::io::{BufReader, Read};
 use std::path::Path;
 
-use rejoin_core::SpaceId;
 use rejoin_core::identity::Ed25519;
 use rejoin_core::image::{About, Contents, ImageError, ImageReader, Part, completed};
+use rejoin_core::row::{Entry, RowKey};
 use rejoin_core::store::{Change, Commit, StoreError, Table};
+use rejoin_core::{SpaceId, codec};
 
 use super::{BackupError, Progress, Saved};
 use crate::store::{FreshStore, HostChange};
@@ -31,6 +32,26 @@ pub fn verify(path: &Path, progress: &mut dyn FnMut(Progress)) -> Result<Vec<Sav
         Ok(())
     })?;
     Ok(saved)
+}
+
+/// Reads a backup and visits each row with its space. Call [`verify`] first: damage is found only where it lies.
+///
+/// # Errors
+/// It is no sound backup, or cannot be read.
+pub fn visit_rows(
+    path: &Path,
+    visit: &mut dyn FnMut(SpaceId, RowKey, Vec<Entry>),
+) -> Result<(), BackupError> {
+    read(path, &mut |_| {}, &mut |about, part| {
+        let (Part::Changes(changes) | Part::Close(_, changes)) = part else { return Ok(()) };
+        for (_, key, value) in changes.into_iter().filter(|(table, ..)| *table == Table::Rows) {
+            let entries = value.and_then(|value| codec::decode(&value).ok());
+            let (key, entries) =
+                RowKey::from_bytes(&key).ok().zip(entries).expect("the reader encoded this row");
+            visit(about.space, key, entries);
+        }
+        Ok(())
+    })
 }
 
 /// An empty store for a space of a backup, and what is to be kept beside it there.

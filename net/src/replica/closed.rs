@@ -6,31 +6,33 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use litemap::LiteMap;
 use rejoin_core::DeviceKey;
-use rejoin_core::engine::{Engine, GossipId, Input, Role as Side, SessionId, Verdict, WriteError, Written};
+use rejoin_core::engine::{GossipId, Input, Role as Side, SessionId, Verdict};
 use rejoin_core::identity::{Ed25519, Identity as _};
 use rejoin_core::limits::MEMBER_RECORDS;
 use rejoin_core::members::gate::{self, Gate, Here, Refusal, Step};
-use rejoin_core::members::{Members, Record, Refused, Role};
+use rejoin_core::members::{Members, Record, Role};
 use rejoin_core::store::StoreError;
-use thiserror::Error;
-use tracing::{debug, warn};
+use tracing::debug;
 
+use super::News;
 use super::driver::Driver;
 use super::shared::State;
-use super::{News, RecvError, Replica, Shared};
 use crate::PeerId;
-use crate::host::{Instant, timeout};
+use crate::host::Instant;
 use crate::keys::random;
 #[cfg(not(target_family = "wasm"))]
 use crate::{host::spawn, replica::driver::Inbox, replica::storage::Committer};
 
 /// Keeps the records where they last.
 pub type Keep = Arc<dyn Fn(&Members) -> Result<(), StoreError> + Send + Sync>;
+
+/// Stores whether a member has reported that this device was removed.
+pub type KeepRemoval = Arc<dyn Fn(bool) -> Result<(), StoreError> + Send + Sync>;
 
 /// What a device has of a closed space beside its data.
 #[derive(Clone)]
@@ -49,17 +51,20 @@ pub struct Membership {
 
 /// The same, while the space is open.
 pub(super) struct Closed {
-    membership: Membership,
+    pub(super) membership: Membership,
     /// Records made here that were not told yet.
-    fresh: Vec<Record>,
+    pub(super) fresh: Vec<Record>,
     /// Why this device was turned away last, while nobody has let it in.
-    refused: Option<Refusal>,
+    pub(super) refused: Option<Refusal>,
     /// There is an invitation that nobody has seen.
-    invited: bool,
+    pub(super) invited: bool,
     /// Some member has taken this device for one since then.
-    passed: bool,
+    pub(super) passed: bool,
     /// Whose devices peers have proved to be since this space was opened.
     known: LiteMap<PeerId, DeviceKey>,
+    /// The same with removed members, to show them as such.
+    pub(super) devices: LiteMap<PeerId, DeviceKey>,
+    pub(super) keep_removal: Option<KeepRemoval>,
 }
 
 /// A member can come as ever new peers; beyond so many all are forgotten, and prove it once more.
@@ -68,12 +73,32 @@ const KNOWN: usize = 2 * MEMBER_RECORDS;
 impl Closed {
     pub(super) const fn new(membership: Membership) -> Self {
         let known = LiteMap::new();
-        Self { membership, fresh: Vec::new(), refused: None, invited: false, passed: false, known }
+        Self {
+            membership,
+            fresh: Vec::new(),
+            refused: None,
+            invited: false,
+            passed: false,
+            known,
+            devices: LiteMap::new(),
+            keep_removal: None,
+        }
+    }
+
+    pub(super) fn is_removed(&self) -> bool {
+        self.refused == Some(Refusal::Removed)
+    }
+
+    fn note_device(&mut self, peer: PeerId, device: DeviceKey) {
+        if self.devices.len() >= KNOWN {
+            self.devices.clear();
+        }
+        self.devices.insert(peer, device);
     }
 
     fn here(&mut self, now_ms: u64) -> Here<'_> {
         // Who was removed hears of it when it is turned away: its own records do not say so.
-        let is_out = self.role().is_none() || self.refused == Some(Refusal::Removed);
+        let is_out = self.role().is_none() || self.is_removed();
         let Membership { members, identity, invitation, name, .. } = &mut self.membership;
         Here { members, identity, invitation: invitation.filter(|_| is_out), name, now_ms }
     }
@@ -86,6 +111,7 @@ impl Closed {
         }
         if let Some(device) = device {
             self.known.insert(peer, device);
+            self.note_device(peer, device);
         }
     }
 
@@ -96,7 +122,7 @@ impl Closed {
     }
 
     /// What this device may do, once somebody has seen its invitation, if it has one.
-    fn let_in(&self) -> Option<Role> {
+    pub(super) fn let_in(&self) -> Option<Role> {
         self.role().filter(|_| self.passed || self.invitation().is_none())
     }
 
@@ -114,130 +140,12 @@ impl State {
     /// The records have changed, or were read: the engine hears whose writes count.
     pub(super) fn heed_members(&mut self) {
         let (Some(closed), Some(engine)) = (&mut self.closed, &mut self.engine) else { return };
-        let Membership { members, identity, .. } = &closed.membership;
+        let Membership { members, identity, .. } = &mut closed.membership;
+        closed.fresh.extend(members.reassert(identity));
         engine.admit(members.writers(&identity.device()));
         if closed.role().is_some() {
             closed.refused = None;
         }
-    }
-}
-
-/// Why records of members were not changed.
-#[derive(Clone, Debug, PartialEq, Error)]
-pub enum NotChanged {
-    /// They may not be.
-    #[error(transparent)]
-    Refused(#[from] Refused),
-    /// They cannot be kept: a removal that is gone after a restart would be none.
-    #[error(transparent)]
-    Store(#[from] StoreError),
-}
-
-impl Shared {
-    /// Names the records that were kept last, for whoever is about to keep some: the newest, one at a time. An older set that is written
-    /// over a newer one would bring back who was removed.
-    fn kept_members(&self) -> MutexGuard<'_, [u8; 32]> {
-        self.kept_members.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Keeps the records as they are now, unless they are. Where that fails they come again from the next member that is met.
-    fn keep_members(&self) -> Result<(), StoreError> {
-        let mut kept = self.kept_members();
-        let closed = self.state().closed.as_ref().map(|closed| closed.membership.clone());
-        let Some(Membership { members, keep, .. }) = closed else { return Ok(()) };
-        let newest = members.root();
-        if *kept != newest {
-            keep(&members).inspect_err(|error| warn!(%error, "who is a member was not saved"))?;
-            *kept = newest;
-        }
-        Ok(())
-    }
-}
-
-impl Replica {
-    /// Reads who may do what in a closed space, with the key of this device; `None` for an open one.
-    pub fn members<T>(&self, read: impl FnOnce(&Members, &Ed25519) -> T) -> Option<T> {
-        let state = self.shared.state();
-        state.closed.as_ref().map(|closed| read(&closed.membership.members, &closed.membership.identity))
-    }
-
-    /// Changes who may do what, and tells everybody once it is kept; `change` is also given how much of everybody is here. `None` for an
-    /// open space.
-    pub fn change_members(
-        &self,
-        change: impl FnOnce(&mut Members, &Written, &Ed25519) -> Result<Vec<Record>, Refused>,
-    ) -> Option<Result<(), NotChanged>> {
-        let mut kept_members = self.shared.kept_members();
-        let state = self.shared.state();
-        let written = state.engine.as_ref().map(Engine::written).unwrap_or_default();
-        let Membership { mut members, identity, keep, .. } = state.closed.as_ref()?.membership.clone();
-        // The disk may be busy for long, and everybody else goes on.
-        drop(state);
-        let changed = change(&mut members, &written, &identity).map_err(NotChanged::from);
-        let kept = changed.and_then(|records| keep(&members).map(|()| records).map_err(NotChanged::from));
-        let records = match kept {
-            Ok(records) => records,
-            Err(why) => return Some(Err(why)),
-        };
-        *kept_members = members.root();
-        let mut state = self.shared.state();
-        let closed = state.closed.as_mut()?;
-        let mut now = closed.membership.members.clone();
-        let added = records.iter().try_for_each(|record| now.insert(record.clone(), &identity).map(drop));
-        if added.is_ok() {
-            closed.membership.members = now;
-            closed.fresh.extend(records);
-            state.heed_members();
-        }
-        drop(state);
-        // Not before memory has them: whoever waits to keep what that has would write it over them.
-        drop(kept_members);
-        self.shared.wake.notify_one();
-        // What came meanwhile is not in what was kept, and may have left no room for it. That it is kept matters to nobody here.
-        let _ = self.shared.keep_members();
-        Some(added.map_err(NotChanged::from))
-    }
-
-    /// Writes anew what a removed device wrote and does not count; see [`Engine::adopt`].
-    pub fn adopt(&self, device: &DeviceKey) -> Result<(usize, Option<super::Written>), WriteError> {
-        let mut state = self.shared.state();
-        let engine = state.engine_to_write().map_err(WriteError::Store)?;
-        let (rows, dot) = engine.adopt(self.shared.clock.now(), device)?;
-        let written = state.written(dot);
-        drop(state);
-        self.shared.wake.notify_one();
-        Ok((rows, written))
-    }
-
-    /// Somebody invited this device: it shows the secret to whom it meets from now on.
-    pub fn invited(&self, secret: [u8; 32]) {
-        if let Some(closed) = &mut self.shared.state().closed {
-            (closed.membership.invitation, closed.invited, closed.passed) = (Some(secret), true, false);
-            closed.refused.take_if(|why| *why != Refusal::Removed);
-        }
-        self.shared.wake.notify_one();
-    }
-
-    /// Waits until a closed space has let this device in. The error is why it was turned away last, if it was.
-    pub async fn let_in(&self, within: Duration) -> Result<Role, Option<Refusal>> {
-        let mut news = self.news();
-        let wait = async {
-            loop {
-                if let Some(role) = self.shared.state().closed.as_ref().and_then(Closed::let_in) {
-                    return Some(role);
-                }
-                if matches!(news.recv().await, Ok(News::Closed) | Err(RecvError::Closed)) {
-                    return None;
-                }
-            }
-        };
-        let role = timeout(within, wait).await.ok().flatten();
-        role.ok_or_else(|| self.refused())
-    }
-
-    /// Why this device was turned away last, while it is no member of a closed space.
-    pub fn refused(&self) -> Option<Refusal> {
-        self.shared.state().closed.as_ref().and_then(|closed| closed.refused)
     }
 }
 
@@ -395,6 +303,7 @@ impl Driver {
         let role = self.role_of(session);
         if let Some(engine) = &mut self.shared.state().engine {
             engine.trust(session, role >= Some(Role::Write));
+            engine.identify(session, self.gates.get(&session).and_then(Gate::device));
         }
     }
 
@@ -407,6 +316,10 @@ impl Driver {
     /// Turns a peer away.
     pub(super) fn refuse(&mut self, session: SessionId, why: Refusal) {
         let link = self.links.get_mut(&session);
+        let removed = self.gates.get(&session).and_then(Gate::device).filter(|_| why == Refusal::Removed);
+        if let (Some(link), Some(device), Some(closed)) = (&link, removed, &mut self.shared.state().closed) {
+            closed.note_device(link.peer, device);
+        }
         let caller = link.and_then(|link| {
             link.send(gate::refusal(why));
             (link.role == Side::Responder).then_some(link.peer)
@@ -442,6 +355,9 @@ impl Driver {
         {
             let is_news = closed.refused.replace(why) != Some(why);
             shows_more = is_removed && is_news && closed.invitation().is_some();
+        }
+        if is_removed {
+            self.keep_soon(None);
         }
         self.end_at_gate(session, &why.to_string());
         if shows_more {

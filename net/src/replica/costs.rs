@@ -103,7 +103,7 @@ pub enum DelayReason {
     Work,
     /// It writes under ever new ids.
     Ids,
-    /// It has more in a closed space than an admin lets it have.
+    /// Its changes exceed its quota in a closed space. It still receives the changes of others.
     Quota,
     /// It has more than fits on the disk.
     Disk,
@@ -114,7 +114,7 @@ impl fmt::Display for DelayReason {
         f.write_str(match self {
             Self::Work => "it asks for much and brings nothing new",
             Self::Ids => "it writes under ever new ids",
-            Self::Quota => "it has more in the space than it may",
+            Self::Quota => "its changes exceed its quota",
             Self::Disk => "the disk here is nearly full",
         })
     }
@@ -127,7 +127,7 @@ pub struct Delay {
     pub why: DelayReason,
     /// Since when, in milliseconds since 1970.
     pub since: u64,
-    /// Until when, as it looks now; `None` for until there is room on the disk.
+    /// Until when, as it looks now; `None` for until there is room on the disk or in the quota.
     pub until: Option<u64>,
 }
 
@@ -174,12 +174,11 @@ pub(super) struct Costs {
     ids: LiteMap<DeviceKey, Ids>,
 }
 
-/// What a frame costs, what it earns, and how many bytes of it were new.
+/// What a frame costs, and what it earns.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Bill {
     spent: u64,
     earned: u64,
-    fresh: u64,
 }
 
 /// Begun when a frame is given to the engine.
@@ -187,19 +186,17 @@ pub(super) struct Meter {
     begun: Instant,
     bytes: usize,
     news: u64,
-    taken: u64,
 }
 
 impl Meter {
     pub(super) fn begin(frame: &[u8], stats: &Stats) -> Self {
-        Self { begun: Instant::now(), bytes: frame.len(), news: news(stats), taken: stats.bytes_taken }
+        Self { begun: Instant::now(), bytes: frame.len(), news: news(stats) }
     }
 
     pub(super) fn end(self, stats: &Stats) -> Bill {
         let time = u64::try_from(self.begun.elapsed().as_micros() / 10).unwrap_or(u64::MAX);
         let earned = (news(stats) - self.news).saturating_mul(EARNED);
-        let fresh = stats.bytes_taken - self.taken;
-        Bill { spent: time.saturating_add(self.bytes as u64 / 1024), earned, fresh }
+        Bill { spent: time.saturating_add(self.bytes as u64 / 1024), earned }
     }
 }
 
@@ -279,9 +276,6 @@ impl Driver {
     pub(super) fn charge(&mut self, session: SessionId, bill: Bill) {
         let Some(Link { peer, .. }) = self.links.get(&session) else { return };
         let (peer, now) = (*peer, self.shared.elapsed());
-        if bill.fresh > 0 {
-            self.heed_quota(session, bill.fresh);
-        }
         let free_at = self.costs.charge(peer, now, bill);
         let pause = if bill.earned > 0 && is_short(self.shared.disk.as_ref()) {
             self.shared.delay(peer, DelayReason::Disk, None);
@@ -314,8 +308,7 @@ impl Driver {
         self.with_here(|here| here.members.role(&device)).flatten()?;
         let now = self.shared.elapsed();
         let owes = |free_at| (free_at > now).then(|| free_at - now);
-        let for_ids = owes(self.charge_ids(device, now)).map(|wait| (DelayReason::Ids, wait));
-        for_ids.or_else(|| owes(self.owes_quota(device, now)).map(|wait| (DelayReason::Quota, wait)))
+        owes(self.charge_ids(device, now)).map(|wait| (DelayReason::Ids, wait))
     }
 
     /// Charges a member for ids that it has begun of late.
@@ -337,7 +330,7 @@ mod tests {
         let (mut costs, start) = (Costs::new(Allowance::default()), SECOND * 100);
         let [busy, idle] = [PeerId::random(), PeerId::random()];
         // 50 changes in a frame that took 10 ms, a hundred times a second.
-        let useful = Bill { spent: 1_000, earned: 50 * EARNED, fresh: 0 };
+        let useful = Bill { spent: 1_000, earned: 50 * EARNED };
         // As long, and nothing new.
         let useless = Bill { spent: 1_000, ..Bill::default() };
         let held_up = |costs: &mut Costs, peer, bill| {

@@ -20,7 +20,6 @@ use super::contacts::Contacts;
 use super::costs::{Allowance, Costs, is_short};
 use super::link::{Hub, Link, Room};
 use super::peers::SyncReport;
-use super::quotas::Quotas;
 use super::storage::Committer;
 use super::streams::Asked;
 use super::traces::Traces;
@@ -85,7 +84,6 @@ pub(super) struct Driver {
     pub(super) asked: LiteMap<PeerId, Asked>,
     pub(super) contacts: Contacts,
     pub(super) costs: Costs,
-    pub(super) quotas: Quotas,
     /// How many streams there were.
     pub(super) sessions: u64,
     /// Who is at the other end of streams of a closed space.
@@ -138,7 +136,6 @@ impl Driver {
             asked: LiteMap::new(),
             contacts: Contacts::default(),
             costs: Costs::new(allowance),
-            quotas: Quotas::default(),
             sessions: 0,
             gates: LiteMap::new(),
             passed_on: PassedOn::default(),
@@ -206,8 +203,6 @@ impl Driver {
         }
         self.carry_out();
         self.hosted = None;
-        // Whoever counts for them holds the store.
-        self.quotas = Quotas::default();
         // What is written from here on would have to be made durable too, and so on.
         self.shared.state().close();
         self.carry_out();

@@ -13,13 +13,14 @@ mod contacts;
 mod costs;
 mod driver;
 mod feed;
+mod history;
 mod index;
 pub mod journal;
 mod link;
+mod members;
 mod outbox;
 mod peers;
 mod presence;
-mod quotas;
 mod reading;
 mod shared;
 mod sightings;
@@ -42,7 +43,7 @@ use rejoin_core::engine::{
 use rejoin_core::identity::Identity;
 use rejoin_core::row::RowKey;
 use rejoin_core::store::{StoreError, Table};
-use rejoin_core::{Dot, SpaceId};
+use rejoin_core::{Dot, SpaceId, Token};
 use tokio::sync::{broadcast, mpsc};
 use tracing::{Instrument, error_span};
 
@@ -51,9 +52,10 @@ use crate::host::{ask, spawn, timeout};
 use crate::network::Network;
 pub use causal::Missing;
 use closed::Closed;
-pub use closed::{Keep, Membership, NotChanged};
+pub use closed::{Keep, KeepRemoval, Membership};
 pub use costs::{Allowance, AskDisk, Delay, DelayReason, Disk, disk_of};
 pub(crate) use driver::Inbox;
+pub use members::NotChanged;
 pub use peers::{PeerStatus, Status, Summary, SyncReport};
 pub use shared::CLOSED;
 use shared::{Shared, State, closed};
@@ -131,19 +133,32 @@ pub struct Written {
     pub dot: Dot,
     /// The state that it led to, as reads number them.
     pub state: u64,
-    outcome: Outcome,
+    outcome: Durable,
     asked: Asked,
+    /// For a write of values that were already there: the changes that the writer saw.
+    unchanged: Option<Token>,
 }
 
 impl Written {
+    /// Whether it changed anything. If not, it stands for the earlier changes that wrote the same values.
+    pub const fn is_change(&self) -> bool {
+        self.unchanged.is_none()
+    }
+
+    /// What a replica must hold to show it.
+    pub fn token(&self) -> Token {
+        self.unchanged.clone().unwrap_or_else(|| Token::of_write(self.dot))
+    }
+
     /// Waits until it is durable here.
     pub async fn saved(self) -> Result<(), Lost> {
         self.asked.store(true, Ordering::Relaxed);
-        outcome(self.outcome).await
+        self.outcome.done().await
     }
 }
 
 /// What was changed, until it is durable; nothing to wait for when it is.
+#[derive(Debug)]
 struct Durable(Option<Outcome>);
 
 impl Durable {
@@ -268,18 +283,36 @@ impl Replica {
         &self,
         write: impl FnOnce(&mut Transaction<'_, Storage>) -> Result<T, E>,
     ) -> Result<(T, Option<Written>), E> {
-        self.keep(|engine, now| engine.write(now, write))
+        self.keep(|engine, now| engine.write(now, write).map(|written| (written, false)))
     }
 
+    /// Like [`Self::write_to_keep`], but [drops puts](Transaction::drop_unchanged) of values that are already there.
+    ///
+    /// If nothing is left, the result still waits for the disk and for receipts: a retried write must not report more
+    /// than its first try reached.
+    pub fn write_changes<T, E: From<WriteError>>(
+        &self,
+        write: impl FnOnce(&mut Transaction<'_, Storage>) -> Result<T, E>,
+    ) -> Result<(T, Option<Written>), E> {
+        self.keep(|engine, now| {
+            let ((value, dropped), dot) =
+                engine.write(now, |tx| Ok::<_, E>((write(tx)?, tx.drop_unchanged()?)))?;
+            Ok(((value, dot), dropped))
+        })
+    }
+
+    /// `write` also returns whether it dropped unchanged rows.
     fn keep<T, E: From<WriteError>>(
         &self,
-        write: impl FnOnce(&mut Engine<Storage>, Now) -> Result<(T, Option<Dot>), E>,
+        write: impl FnOnce(&mut Engine<Storage>, Now) -> Result<((T, Option<Dot>), bool), E>,
     ) -> Result<(T, Option<Written>), E> {
         let mut state = self.shared.state();
         let engine = state.engine_to_write().map_err(WriteError::Store)?;
-        let (value, dot) = write(engine, self.shared.clock.now())?;
+        let now = self.shared.clock.now();
+        engine.correct_clock(now.wall_ms);
+        let ((value, dot), dropped) = write(engine, now)?;
         state.writers.note(dot);
-        let written = state.written(dot);
+        let written = if dot.is_none() && dropped { state.unchanged() } else { state.written(dot) };
         drop(state);
         self.shared.wake.notify_one();
         Ok((value, written))

@@ -10,8 +10,9 @@ use rejoin_core::id::Root;
 use rejoin_core::store::{StoreError, Table};
 use rejoin_core::{SpaceId, VersionVector};
 
-use super::costs::Delay;
+use super::costs::{Delay, DelayReason};
 use super::link::Volume;
+use super::members::REMOVED;
 use super::sightings::{Seen, seen};
 use super::{Inbox, Replica, Shared, State, Storage};
 use crate::clock;
@@ -178,7 +179,7 @@ pub struct Summary {
     pub replicas: usize,
     /// Changes (dots) of this device, under whatever ids, that no other device is known to hold durably.
     pub unsynced: u64,
-    /// Everybody met since the space was opened, connected or not.
+    /// The peers met since the space was opened, connected or not, without removed members.
     pub peers: Vec<PeerStatus>,
 }
 
@@ -239,22 +240,32 @@ impl State {
                 let proof = proofs.get(peer);
                 let online = connected.contains_key(peer);
                 let seen = if online { Seen::default() } else { seen(&shared.space, peer, &heard, now) };
+                let is_removed = self.is_removed(peer);
+                let since = changed.get(peer).copied();
+                let quota = Delay { why: DelayReason::Quota, since: since.unwrap_or(0), until: None };
+                let in_sync = settled && proof.is_some_and(|proof| proof.root == *root);
+                let quota = (online && self.exceeds_quota(peer)).then_some(quota);
                 PeerStatus {
                     peer: *peer,
                     address: Some(address.clone()),
                     online,
-                    since: changed.get(peer).copied(),
+                    since,
                     seen_by: seen.by,
                     seen_at: seen.at,
                     keeps: self.waiting.keeps(peer),
-                    in_sync: settled && proof.is_some_and(|proof| proof.root == *root),
+                    in_sync: in_sync && quota.is_none() && !is_removed,
                     proven_at: proof.map(|proof| proof.at),
-                    behind: self.waiting.held(peer).unwrap_or(&nothing).missing(&known),
+                    behind: if is_removed {
+                        0
+                    } else {
+                        self.waiting.held(peer).unwrap_or(&nothing).missing(&known)
+                    },
                     delay: delays
                         .get(peer)
                         .filter(|_| online)
-                        .and_then(|delay| delay.to_tell(shared.disk.as_ref())),
-                    parted: parted.get(peer).cloned(),
+                        .and_then(|delay| delay.to_tell(shared.disk.as_ref()))
+                        .or(quota),
+                    parted: if is_removed { Some(REMOVED.into()) } else { parted.get(peer).cloned() },
                 }
             })
             .collect()
@@ -299,7 +310,9 @@ impl Replica {
         state.hear_all();
         // Nobody is in sync who has proven nothing.
         let root = if state.peers.proofs.is_empty() { Root([0; 32]) } else { state.root()? };
-        Ok(state.summary(&self.shared, &root))
+        let mut summary = state.summary(&self.shared, &root);
+        summary.peers.retain(|peer| !state.is_removed(&peer.peer));
+        Ok(summary)
     }
 
     /// The space in figures, its root included.

@@ -82,7 +82,28 @@ impl State {
         let state = self.engine.as_ref().and_then(|engine| engine.reader().state()).unwrap_or_default();
         dot.map(|dot| {
             let asked = Asked::default();
-            Written { dot, state, outcome: self.waiting.for_save(dot, &asked), asked }
+            Written {
+                dot,
+                state,
+                outcome: super::Durable(Some(self.waiting.for_save(dot, &asked))),
+                asked,
+                unchanged: None,
+            }
+        })
+    }
+
+    /// Stands for a write whose values were already there.
+    pub(super) fn unchanged(&mut self) -> Option<Written> {
+        let engine = self.engine.as_ref()?;
+        let (token, state) = (engine.token(), engine.reader().state().unwrap_or_default());
+        let dot = token.dots().next()?;
+        let outcome = engine.settles_at().map(|commit| self.waiting.for_commit(commit));
+        Some(Written {
+            dot,
+            state,
+            outcome: super::Durable(outcome),
+            asked: Asked::default(),
+            unchanged: Some(token),
         })
     }
 

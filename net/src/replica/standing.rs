@@ -63,6 +63,9 @@ impl State {
         if self.waiting.held(peer).is_some_and(|held| held.contains(dot)) {
             return if self.waiting.keeps(peer) { Standing::Holds } else { Standing::Shows };
         }
+        if self.is_removed(peer) {
+            return Standing::Apart { why: Some(super::members::REMOVED.into()) };
+        }
         if !self.peers.connected.contains_key(peer) {
             return Standing::Away { since: self.peers.changed_at(peer) };
         }
@@ -80,7 +83,12 @@ impl Replica {
         let mut state = self.shared.state();
         state.hear_all();
         let dot = state.engine.as_ref().map_or(dot, |engine| engine.current(dot));
-        state.peers.met().map(|peer| (*peer, state.standing(peer, &dot))).collect()
+        state
+            .peers
+            .met()
+            .filter(|peer| !state.is_removed(peer))
+            .map(|peer| (*peer, state.standing(peer, &dot)))
+            .collect()
     }
 
     /// What is live in some rows and what was: see [`rejoin_core::engine::Engine::pasts`].

@@ -37,7 +37,7 @@ impl Replica {
         &self,
         write: impl FnOnce(&mut Transaction<'_, Storage>) -> Result<T, E>,
     ) -> Result<(T, Option<Written>), E> {
-        self.keep(|engine, now| engine.write_unnoted(now, write))
+        self.keep(|engine, now| engine.write_unnoted(now, write).map(|written| (written, false)))
     }
 
     fn turn(

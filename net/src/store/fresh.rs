@@ -13,7 +13,7 @@ use super::{OpenOptions, RedbStore, Writer, open, place};
 pub struct FreshStore {
     /// Gone once it is in its place.
     store: Option<(RedbStore, Writer)>,
-    fresh: PathBuf,
+    pub(super) fresh: PathBuf,
     path: PathBuf,
 }
 

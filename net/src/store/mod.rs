@@ -33,6 +33,7 @@ mod handle;
 mod open;
 mod place;
 mod remains;
+mod rewrite;
 mod transaction;
 mod writer;
 
@@ -51,6 +52,7 @@ pub use handle::HostChange;
 pub use place::{DirLock, lineage};
 pub(crate) use place::{owners_file, put_in_place};
 pub use remains::Remains;
+pub use rewrite::rewrite;
 pub use writer::Writer;
 
 pub(crate) use error::io_error;

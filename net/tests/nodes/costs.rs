@@ -82,7 +82,7 @@ async fn a_member_under_ever_new_ids_waits_and_the_others_do_not() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_has_more_than_it_may_is_heard_slowly_and_the_others_are_not() {
+async fn a_member_that_exceeds_its_quota_is_held_back_and_the_others_are_not() {
     let [own, greedy, calm] = [(); 3].map(|()| Keys::random().expect("random bytes"));
     let genesis = Genesis::closed(own.device().device(), [7; 32]);
     let mut members = Members::begin(genesis, "victim", &own.device()).expect("an owner may begin");
@@ -95,7 +95,9 @@ async fn a_member_that_has_more_than_it_may_is_heard_slowly_and_the_others_are_n
     let (flood, calm) = (join(&greedy).await, join(&calm).await);
     let rows = |node: &Node| node.status().rows;
     let text = "x".repeat(10_000);
-    let mut written = 0;
+    flood.put("fits", &text);
+    equal(&[&victim, &flood]).await;
+    let mut written = 1;
     while !waits(DelayReason::Quota)(&victim.status()) {
         flood.put(&written.to_string(), &text);
         written += 1;
@@ -105,7 +107,7 @@ async fn a_member_that_has_more_than_it_may_is_heard_slowly_and_the_others_are_n
     calm.add(10);
     equal(&[&victim, &calm]).await;
     let taken = rows(&victim);
-    assert!(taken < written && taken < 20, "some of it waits, however well it packs: {taken} of {written}");
+    assert!(taken == 2, "one text and the counter fit, however well the rest packs: {taken} of {written}");
     let greedy = greedy.device().device();
     let raised = victim.replica.change_members(|members, _, identity| members.limit(&greedy, None, identity));
     raised.expect("it is closed").expect("the owner may");

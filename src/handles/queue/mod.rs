@@ -14,7 +14,7 @@ use rejoin_core::crdt::{self, JobId, QueueView, Stage, Terms};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{At, typed, value_of};
+use super::{At, stored, typed};
 use crate::{Commit, Result, Watch};
 
 pub use claimed::Claimed;
@@ -106,7 +106,7 @@ impl<T: Serialize + DeserializeOwned + 'static> Queue<T> {
     /// # }
     /// ```
     pub fn push_with(&self, value: T, terms: Terms) -> Commit<JobId> {
-        self.0.write(|view, tx| view.push(tx, value_of(&value)?, &terms))
+        self.0.write(|view, tx| view.push(tx, stored(&value)?, &terms))
     }
 
     /// All jobs, in the order in which they are to be done. A value that is no `T` is an error.

@@ -40,5 +40,6 @@ pub(crate) fn sealed(body: &[u8]) -> String {
 
 fn parse(text: &str) {
     let Ok(ticket) = text.parse::<Ticket>() else { return };
-    assert_eq!(ticket.to_string(), text.trim().to_ascii_lowercase(), "one meaning, one text");
+    let letters: String = text.to_ascii_lowercase().chars().filter(char::is_ascii_alphanumeric).collect();
+    assert!(letters.contains(&ticket.to_string()[SCHEME.len()..]), "a ticket has one spelling");
 }

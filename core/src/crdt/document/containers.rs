@@ -65,16 +65,36 @@ pub(super) fn object(path: &[String], kind: ObjType) -> ObjId {
 
 /// The change that makes the container of this kind at a path of maps.
 pub(super) fn change(path: &[String], kind: ObjType) -> Change {
-    let (mut doc, mut at, mut last) = (Automerge::new(), ROOT, None);
+    last_change(&with_container(path, kind).0)
+}
+
+/// The change that writes a starter text into the text at a path. It follows from path and text alone.
+pub(super) fn seed(path: &[String], text: &str) -> Change {
+    let (mut doc, at) = with_container(path, ObjType::Text);
+    let name = hash(domain::DOCUMENT_CONTAINER, &[b"seed\0", doc.get_actor().to_bytes(), text.as_bytes()]);
+    doc.set_actor(ActorId::from(&name[..16]));
+    let mut tx = doc.transaction();
+    tx.splice_text(&at, 0, 0, text).expect("the text was made just now");
+    tx.commit_with(CommitOptions::default().with_time(0));
+    last_change(&doc)
+}
+
+fn last_change(doc: &Automerge) -> Change {
+    doc.get_heads().first().and_then(|hash| doc.get_change_by_hash(hash)).expect("a path has a name")
+}
+
+/// A document that holds only the container at a path, and that container.
+fn with_container(path: &[String], kind: ObjType) -> (Automerge, ObjId) {
+    let (mut doc, mut at) = (Automerge::new(), ROOT);
     for (depth, name) in path.iter().enumerate() {
         let part = &path[..=depth];
         let kind = if part.len() == path.len() { kind } else { ObjType::Map };
         doc.set_actor(actor(part, kind));
         let mut tx = doc.transaction();
         at = tx.put_object(&at, name.as_str(), kind).expect("what it is in was made just now");
-        (last, _) = tx.commit_with(CommitOptions::default().with_time(0));
+        tx.commit_with(CommitOptions::default().with_time(0));
     }
-    last.and_then(|hash| doc.get_change_by_hash(&hash)).expect("a path has a name")
+    (doc, at)
 }
 
 /// The object at a path of maps.

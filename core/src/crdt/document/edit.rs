@@ -177,12 +177,39 @@ impl Loaded {
         })
     }
 
+    /// Creates a text with a starter content, unless something is at the path.
+    ///
+    /// Devices that seed the same text while apart write the same change, so the text appears once. That needs a path of
+    /// names whose containers were never removed or replaced; elsewhere one of the two texts shows.
+    pub fn seed_text<W: WriteRows>(&mut self, rows: &mut W, path: &str, text: &str) -> Result<(), W::Error> {
+        self.refresh(rows)?;
+        if content::find(&self.doc, path)?.is_some() {
+            return Ok(());
+        }
+        let names = content::names(path)?;
+        let made =
+            self.edit_within(rows, &names, ObjType::Text, |_, made| Ok::<_, W::Error>(made.clone()))?;
+        if text.is_empty() || made != containers::object(&names, ObjType::Text) {
+            return self.update_text(rows, path, text);
+        }
+        let change = containers::seed(&names, text);
+        let hash = change.hash();
+        self.edited();
+        self.doc_mut().apply_changes([change]).map_err(DataError::from)?;
+        self.keep_or_forget(rows, hash)
+    }
+
     /// Puts a value at a path, in place of what is there; maps on the way are made. A text takes text as
     /// [`Loaded::update_text`] does.
     pub fn put<W: WriteRows>(&mut self, rows: &mut W, path: &str, value: &Value) -> Result<(), W::Error> {
         self.refresh(rows)?;
         if let (Value::Text(new), Ok(Some(_))) = (value, content::text(&self.doc, path)) {
             return self.update_text(rows, path, new);
+        }
+        // Automerge skips an equal scalar by itself. An equal container would replace the one that others are editing.
+        let is_container = matches!(value, Value::Map(_) | Value::List(_));
+        if is_container && content::value(&self.doc, path).is_ok_and(|old| old.as_ref() == Some(value)) {
+            return Ok(());
         }
         self.edit_parent(rows, path, |tx, within, name| {
             let key = content::prop(tx, within, name)?;

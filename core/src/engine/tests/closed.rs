@@ -1,6 +1,7 @@
 //! A closed space: only what those sign counts who may write, whoever brings it.
 
 use super::*;
+use crate::id::DeviceKey;
 use crate::id::RecordId;
 use crate::identity::Identity;
 
@@ -19,7 +20,7 @@ fn member(number: u8, log_bytes: u64, writers: &[u8]) -> Engine<MemoryStore> {
     let grant = |number: u8| RecordId([number; 32]);
     let grants = writers.iter().map(|number| ((grant(*number).tag(), device(*number)), None)).collect();
     let own = writers.contains(&number).then(|| grant(number));
-    engine.admit(Writers { own, grants, removals: [0; 32] });
+    engine.admit(Writers { own, grants, removals: [0; 32], quotas: Vec::new() });
     engine
 }
 

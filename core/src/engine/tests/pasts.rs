@@ -123,3 +123,17 @@ fn of_many_rows_the_last_to_change_are_told() {
     assert_eq!((told, more), (vec![4, 9, 8], 7));
     assert!(rows[0].live.is_empty());
 }
+
+/// A device whose clock had been a year ahead went on dating its changes a year ahead.
+#[test]
+fn a_corrected_clock_dates_changes_correctly_again() {
+    let (today, year) = (1_800_000_000_000, 365 * 24 * 3_600_000);
+    let mut device = engine(1, 1, LOG, MemoryStore::new());
+    let key = Object::new(Kind(200), "t").unwrap().row(&[1]).unwrap();
+    // The last clock has lost its battery.
+    for (wall_ms, dated) in [(today + year, today + year), (today, today), (5, today)] {
+        device.correct_clock(wall_ms);
+        device.write(Now { wall_ms, ..NOW }, |tx| tx.put(key.clone(), Payload::default())).unwrap();
+        assert_eq!(past(&mut device, 1).0.live[0].timestamp().millis(), dated);
+    }
+}

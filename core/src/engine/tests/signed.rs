@@ -27,7 +27,7 @@ fn what_is_signed_does_not_wait_for_what_comes_behind_it() {
     for (signed, applied) in [(&[2][..], 3), (&[0, 3], 4), (&[1, 4], 5), (&[], 0)] {
         let mut pair = apart(1 << 20);
         let mut queue = received(&pair, signed);
-        let done = pair.engines[1].space.apply_received(NOW, &mut queue, true);
+        let done = pair.engines[1].space.apply_received(NOW, &mut queue, true, None);
         assert_eq!((done, queue.len() as u64), (Ok(Applied::Done(applied)), 5 - applied), "{signed:?}");
     }
 }
@@ -38,7 +38,7 @@ fn a_signature_that_nobody_checked_is_not_kept() {
     let mut pair = apart(1 << 20);
     let mut queue = received(&pair, &[4]);
     queue[1].signature = Some(Signature([7; 64]));
-    let done = pair.engines[1].space.apply_received(NOW, &mut queue, true);
+    let done = pair.engines[1].space.apply_received(NOW, &mut queue, true, None);
     assert_eq!(done, Ok(Applied::Done(5)));
     pair.save();
     let kept = records(&pair.engines[1], 0).into_iter().map(|record| record.signature.is_some());

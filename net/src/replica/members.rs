@@ -1,0 +1,194 @@
+//! Reads, changes and stores the members of a closed space.
+
+use std::sync::{MutexGuard, PoisonError};
+use std::time::Duration;
+
+use rejoin_core::DeviceKey;
+use rejoin_core::engine::{Engine, WriteError, Written};
+use rejoin_core::identity::Ed25519;
+use rejoin_core::members::gate::Refusal;
+use rejoin_core::members::{Members, Record, Refused, Role};
+use rejoin_core::row::RowKey;
+use rejoin_core::store::StoreError;
+use thiserror::Error;
+use tracing::warn;
+
+use super::closed::{Closed, KeepRemoval, Membership};
+use super::{News, RecvError, Replica, Shared, State};
+use crate::PeerId;
+use crate::host::timeout;
+
+/// Why a removed member does not sync.
+pub(super) const REMOVED: &str = "it was removed from the space";
+
+impl State {
+    fn device_at(&self, peer: &PeerId) -> Option<DeviceKey> {
+        self.closed.as_ref()?.devices.get(peer).copied()
+    }
+
+    pub(super) fn is_removed(&self, peer: &PeerId) -> bool {
+        self.closed
+            .as_ref()
+            .zip(self.device_at(peer))
+            .is_some_and(|(closed, device)| closed.membership.members.was_removed(&device))
+    }
+
+    pub(super) fn exceeds_quota(&self, peer: &PeerId) -> bool {
+        self.engine
+            .as_ref()
+            .zip(self.device_at(peer))
+            .is_some_and(|(engine, device)| engine.exceeds_quota(device))
+    }
+}
+
+/// Why records of members were not changed.
+#[derive(Clone, Debug, PartialEq, Error)]
+pub enum NotChanged {
+    /// They may not be.
+    #[error(transparent)]
+    Refused(#[from] Refused),
+    /// They cannot be kept: a removal that is gone after a restart would be none.
+    #[error(transparent)]
+    Store(#[from] StoreError),
+}
+
+impl Shared {
+    /// Names the records that were kept last, for whoever is about to keep some: the newest, one at a time. An older set that is written
+    /// over a newer one would bring back who was removed.
+    fn kept_members(&self) -> MutexGuard<'_, [u8; 32]> {
+        self.kept_members.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Keeps the records as they are now, unless they are. Where that fails they come again from the next member that is met.
+    pub(super) fn keep_members(&self) -> Result<(), StoreError> {
+        let mut kept = self.kept_members();
+        let removal = self
+            .state()
+            .closed
+            .as_ref()
+            .and_then(|closed| Some((closed.keep_removal.clone()?, closed.is_removed())));
+        removal.map_or(Ok(()), |(keep, is_removed)| keep(is_removed))?;
+        let closed = self.state().closed.as_ref().map(|closed| closed.membership.clone());
+        let Some(Membership { members, keep, .. }) = closed else { return Ok(()) };
+        let newest = members.root();
+        if *kept != newest {
+            keep(&members).inspect_err(|error| warn!(%error, "who is a member was not saved"))?;
+            *kept = newest;
+        }
+        Ok(())
+    }
+}
+
+impl Replica {
+    /// Reads who may do what in a closed space, with the key of this device; `None` for an open one.
+    pub fn members<T>(&self, read: impl FnOnce(&Members, &Ed25519) -> T) -> Option<T> {
+        let state = self.shared.state();
+        state.closed.as_ref().map(|closed| read(&closed.membership.members, &closed.membership.identity))
+    }
+
+    /// Changes who may do what, and tells everybody once it is kept; `change` is also given how much of everybody is here. `None` for an
+    /// open space.
+    pub fn change_members(
+        &self,
+        change: impl FnOnce(&mut Members, &Written, &Ed25519) -> Result<Vec<Record>, Refused>,
+    ) -> Option<Result<(), NotChanged>> {
+        let mut kept_members = self.shared.kept_members();
+        let state = self.shared.state();
+        let written = state.engine.as_ref().map(Engine::written).unwrap_or_default();
+        let Membership { mut members, identity, keep, .. } = state.closed.as_ref()?.membership.clone();
+        // The disk may be busy for long, and everybody else goes on.
+        drop(state);
+        let changed = change(&mut members, &written, &identity).map_err(NotChanged::from);
+        let kept = changed.and_then(|records| keep(&members).map(|()| records).map_err(NotChanged::from));
+        let records = match kept {
+            Ok(records) => records,
+            Err(why) => return Some(Err(why)),
+        };
+        *kept_members = members.root();
+        let mut state = self.shared.state();
+        let closed = state.closed.as_mut()?;
+        let mut now = closed.membership.members.clone();
+        let added = records.iter().try_for_each(|record| now.insert(record.clone(), &identity).map(drop));
+        if added.is_ok() {
+            closed.membership.members = now;
+            closed.fresh.extend(records);
+            state.heed_members();
+        }
+        drop(state);
+        // Not before memory has them: whoever waits to keep what that has would write it over them.
+        drop(kept_members);
+        self.shared.wake.notify_one();
+        // What came meanwhile is not in what was kept, and may have left no room for it. That it is kept matters to nobody here.
+        let _ = self.shared.keep_members();
+        Some(added.map_err(NotChanged::from))
+    }
+
+    /// Writes anew what a removed device wrote and does not count; see [`Engine::adopt`].
+    pub fn adopt(&self, device: &DeviceKey) -> Result<(usize, Option<super::Written>), WriteError> {
+        self.adopt_with(device, true)
+    }
+
+    /// See [`Engine::adoptable`].
+    pub fn adoptable(&self, device: &DeviceKey) -> Result<Vec<(RowKey, bool)>, StoreError> {
+        self.shared.state().engine()?.adoptable(device)
+    }
+
+    /// The device that a peer has proved to be since this closed space was opened.
+    pub fn device_at(&self, peer: &PeerId) -> Option<DeviceKey> {
+        self.shared.state().device_at(peer)
+    }
+
+    /// Restores whether a member has reported this device's removal, and sets where that is stored from now on.
+    pub fn keep_removal(&self, was_removed: bool, keep: KeepRemoval) {
+        if let Some(closed) = &mut self.shared.state().closed {
+            closed.refused = closed.refused.or(was_removed.then_some(Refusal::Removed));
+            closed.keep_removal = Some(keep);
+        }
+    }
+
+    /// See [`Engine::adopt_with`].
+    pub fn adopt_with(
+        &self,
+        device: &DeviceKey,
+        deletes: bool,
+    ) -> Result<(usize, Option<super::Written>), WriteError> {
+        let mut state = self.shared.state();
+        let engine = state.engine_to_write().map_err(WriteError::Store)?;
+        let (rows, dot) = engine.adopt_with(self.shared.clock.now(), device, deletes)?;
+        let written = state.written(dot);
+        drop(state);
+        self.shared.wake.notify_one();
+        Ok((rows, written))
+    }
+
+    /// Somebody invited this device: it shows the secret to whom it meets from now on.
+    pub fn invited(&self, secret: [u8; 32]) {
+        if let Some(closed) = &mut self.shared.state().closed {
+            (closed.membership.invitation, closed.invited, closed.passed) = (Some(secret), true, false);
+            closed.refused.take_if(|why| *why != Refusal::Removed);
+        }
+        self.shared.wake.notify_one();
+    }
+
+    /// Waits until a closed space has let this device in. The error is why it was turned away last, if it was.
+    pub async fn let_in(&self, within: Duration) -> Result<Role, Option<Refusal>> {
+        let mut news = self.news();
+        let wait = async {
+            loop {
+                if let Some(role) = self.shared.state().closed.as_ref().and_then(Closed::let_in) {
+                    return Some(role);
+                }
+                if matches!(news.recv().await, Ok(News::Closed) | Err(RecvError::Closed)) {
+                    return None;
+                }
+            }
+        };
+        let role = timeout(within, wait).await.ok().flatten();
+        role.ok_or_else(|| self.refused())
+    }
+
+    /// Why this device was turned away last, while it is no member of a closed space.
+    pub fn refused(&self) -> Option<Refusal> {
+        self.shared.state().closed.as_ref().and_then(|closed| closed.refused)
+    }
+}

@@ -1,0 +1,118 @@
+//! Copies rows into a space as new changes: from another space, or from a backup.
+
+mod merge;
+mod restore;
+
+use std::collections::BTreeMap;
+
+use rejoin_core::engine::WriteError;
+use rejoin_core::row::{Entry, Kind, ReadRows, RowKey, WriteRows, expiry};
+use tokio::runtime::Handle;
+
+use crate::{Result, Space};
+
+/// Rows and bytes of one transaction.
+const ROWS: usize = 2000;
+const BYTES: usize = 512 * 1024;
+
+/// Whether a call writes, or only reports what it would write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Run {
+    /// Write nothing.
+    Preview,
+    /// Write.
+    Write,
+}
+
+/// What became of the rows of one object.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Copied {
+    /// The path of the object.
+    pub path: String,
+    /// Its kind.
+    pub kind: Kind,
+    /// Rows that were missing.
+    pub added: u64,
+    /// Rows that got another value.
+    pub changed: u64,
+    /// Rows that already had the value.
+    pub equal: u64,
+    /// Rows that differ and were left as they are.
+    pub kept: u64,
+}
+
+/// Gathers rows into transactions. It blocks while the disk works.
+struct Copier {
+    target: Space,
+    run: Run,
+    /// Whether a newer value replaces an older one.
+    replaces: bool,
+    page: Vec<(RowKey, Entry)>,
+    bytes: usize,
+    report: BTreeMap<(String, Kind), Copied>,
+}
+
+impl Copier {
+    fn new(target: &Space, run: Run, replaces: bool) -> Self {
+        Self { target: target.clone(), run, replaces, page: Vec::new(), bytes: 0, report: BTreeMap::new() }
+    }
+
+    fn counts(&mut self, path: &str, kind: Kind) -> &mut Copied {
+        let empty = || Copied { path: path.to_owned(), kind, added: 0, changed: 0, equal: 0, kept: 0 };
+        self.report.entry((path.to_owned(), kind)).or_insert_with(empty)
+    }
+
+    fn push(&mut self, key: RowKey, entries: &[Entry]) -> Result<()> {
+        let Some(entry) = shown(&key, entries).cloned() else { return Ok(()) };
+        self.bytes += key.as_bytes().len() + entry.payload.len();
+        self.page.push((key, entry));
+        if self.page.len() >= ROWS || self.bytes >= BYTES { self.flush() } else { Ok(()) }
+    }
+
+    fn flush(&mut self) -> Result<()> {
+        self.bytes = 0;
+        let (target, page) = (self.target.clone(), std::mem::take(&mut self.page));
+        let commit = target.batch(|batch| {
+            Ok(page.into_iter().try_for_each(|(key, entry)| self.copy(batch.rows(), key, entry))?)
+        });
+        Handle::current().block_on(commit.into_future())
+    }
+
+    fn copy(
+        &mut self,
+        rows: &mut impl WriteRows<Error = WriteError>,
+        key: RowKey,
+        entry: Entry,
+    ) -> Result<(), WriteError> {
+        if expiry(key.kind(), &entry.payload).is_some_and(|end| end <= rows.wall_ms()) {
+            return Ok(());
+        }
+        let (live, replaces) = (ReadRows::entries(rows, &key)?, self.replaces);
+        let counts = self.counts(key.path(), key.kind());
+        let (count, writes) = match shown(&key, &live) {
+            None => (&mut counts.added, true),
+            Some(here) if here.payload == entry.payload => (&mut counts.equal, false),
+            Some(here) if replaces && here.timestamp() < entry.timestamp() => (&mut counts.changed, true),
+            Some(_) => (&mut counts.kept, false),
+        };
+        *count += 1;
+        if writes && self.run == Run::Write { rows.put(key, entry.payload) } else { Ok(()) }
+    }
+
+    fn finish(mut self) -> Result<Vec<Copied>> {
+        self.flush()?;
+        Ok(self.report.into_values().collect())
+    }
+}
+
+/// The entry that a row shows.
+fn shown<'a>(key: &RowKey, entries: &'a [Entry]) -> Option<&'a Entry> {
+    // An enabled flag wins whatever its time, and true encodes after false.
+    entries.iter().max_by_key(|entry| ((key.kind() == Kind::FLAG).then(|| &entry.payload[..]), entry.rank()))
+}
+
+/// Whether a path holds settings of the space itself, such as its voters.
+fn is_setting(path: &str) -> bool {
+    path.starts_with("rejoin/")
+}

@@ -1,0 +1,47 @@
+//! Opens the files of a data directory: all at once, or [on demand](crate::Builder::on_demand).
+
+use std::sync::{Arc, MutexGuard, PoisonError};
+
+use rejoin_core::SpaceId;
+
+use super::Node;
+use crate::Space;
+
+impl Node {
+    pub(super) fn add_files(&self, files: Vec<SpaceId>) {
+        let lazy = self.0.directory.as_ref().filter(|_| self.0.settings.on_demand && files.len() > 1);
+        for id in files {
+            // A file without a readable name may be damaged. Opening it finds out.
+            match lazy.and_then(|directory| directory.name_of(&id)) {
+                Some(name) => self.unopened().push((id, name)),
+                None => self.add_file(id),
+            }
+        }
+    }
+
+    fn add_file(&self, id: SpaceId) {
+        let opened = self.open_file(id).map_err(Arc::new);
+        self.spaces_lock().insert(id, opened);
+    }
+
+    pub(super) fn unopened(&self) -> MutexGuard<'_, Vec<(SpaceId, String)>> {
+        self.0.unopened.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn open_where(&self, is_wanted: impl Fn(&SpaceId, &str) -> bool) {
+        // The lock stays held, so that another thread finds each space in one of the two lists.
+        self.unopened()
+            .extract_if(.., |(id, name)| is_wanted(id, name))
+            .for_each(|(id, _)| self.add_file(id));
+    }
+
+    /// A space by its name or the start of its id. Opens no other.
+    pub(super) fn open_named(&self, name: &str) -> Option<Space> {
+        if let Some(id) = self.id_named(name) {
+            return self.here(&id);
+        }
+        let is_meant = |id: &SpaceId| name.len() >= 8 && id.to_string().starts_with(name);
+        self.open_where(|id, _| is_meant(id));
+        self.open_spaces().into_iter().find(|space| is_meant(&space.id()))
+    }
+}

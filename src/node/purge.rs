@@ -1,0 +1,19 @@
+//! Erases deleted and overwritten values from the file of a space.
+
+use rejoin_net::store::rewrite;
+
+use super::{Node, blocking};
+use crate::{Error, Result, Space};
+
+impl Node {
+    /// Erases deleted and overwritten values from this device's file of a space.
+    ///
+    /// It empties the log of recent changes, the undo history and the change feed, then copies the file without its free
+    /// pages. Documents keep their history, and [lost writes](Space::lost) stay until they are forgotten. Older handles of
+    /// the space return errors from here on; the new one is returned.
+    pub async fn purge(&self, space: &Space) -> Result<Space> {
+        let path = self.file(&space.id()).ok_or(Error::InMemory)?;
+        space.replica().forget_history().await??;
+        self.reopen_after(space, blocking(move || Ok(rewrite(&path)?))).await
+    }
+}
