@@ -65,6 +65,7 @@ impl From<&Error> for Failure {
             | Error::NotRead { .. }
             | Error::NotLetIn { .. } => NOT_CONFIRMED,
             Error::Damaged(_)
+            | Error::KeyLost { .. }
             | Error::Derived(_)
             | Error::Backup(
                 BackupError::Image { error: ImageError::Damaged { .. }, .. }

@@ -7,6 +7,7 @@
 //! |---|---|
 //! | [`arguments`] | the words of the command line |
 //! | [`commands`] | what each command does to a node, as JSON values |
+//! | [`input`] | files as people save them: encodings, JSON, tables |
 //! | [`render`] | the same for people |
 //! | [`socket`] | commands through a running node |
 //! | [`serve`] | the running node |
@@ -21,13 +22,14 @@ mod commands;
 mod demo;
 mod doctor;
 mod failure;
+mod input;
 mod observe;
 mod pages;
 mod render;
 mod serve;
 mod socket;
 
-use std::io::ErrorKind;
+use std::io::{IsTerminal, stdin, stdout};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -38,7 +40,7 @@ use commands::{Answer, Request, Said, Show};
 use failure::Failure;
 use rejoin::Node;
 use rejoin::net::store::panics_are_caught;
-use render::Look;
+use render::{Look, Printer};
 
 /// How often, and how far apart, a data directory that another command holds is tried again.
 const PATIENCE: usize = 40;
@@ -96,45 +98,36 @@ async fn act(arguments: Arguments) -> Result<ExitCode, Failure> {
     }
     let data = data.map_or_else(arguments::default_directory, Ok)?;
     if let Command::Serve(options) = request.command {
-        let reader = serve::Reader::of_output(json);
-        // What a short command holds is free again in a moment; what a running node holds is not.
-        for _ in 0..PATIENCE {
-            match serve::run(&data, &options, reader).await {
-                Err(failure) if failure.is_locked() && !socket::answers(&data).await => {
-                    tokio::time::sleep(PAUSE).await;
-                }
-                outcome => return outcome.map(|()| ExitCode::SUCCESS),
-            }
-        }
-        return serve::run(&data, &options, reader).await.map(|()| ExitCode::SUCCESS);
+        return serve::run(&data, &options, serve::Reader::of_output(json)).await.map(|()| ExitCode::SUCCESS);
     }
-    let request = Request::read(request)?;
-    let (render, look) = (render::of(&request.arguments.command, json), Look::of_output(color));
-    let (mut progress, mut lost) = (render::Line::default(), None);
-    let mut show = |said| match said {
-        Said::Progress(now) => {
-            progress.show(now);
-            true
+    let (request, look) = (Request::read(request, json)?, Look::of_output(color));
+    let is_interactive = !json && stdin().is_terminal() && stdout().is_terminal();
+    if is_interactive && matches!(&request.arguments.command, Command::Adopt(asked) if !asked.preview) {
+        confirm(&data, &request).await?;
+    }
+    let mut printer = Printer::new(render::of(&request.arguments.command, json), look);
+    let outcome = answered(&data, &request, json, &mut |said| printer.show(said)).await;
+    printer.finish().and(outcome)
+}
+
+/// Runs the preview of a command. If that has warnings, shows them and asks whether to go on.
+async fn confirm(data: &std::path::Path, request: &Request) -> Result<(), Failure> {
+    let (mut words, mut warnings) = (request.words.clone(), Vec::new());
+    words.insert(words.iter().position(|word| word == "--").unwrap_or(words.len()), "--preview".into());
+    let mut collect = |said| {
+        if let Said::Note(words) = said {
+            warnings.push(words);
         }
-        Said::Value(value) => {
-            progress.clear();
-            match render.show(&value, look) {
-                Ok(()) => true,
-                // Who closed the pipe has read what was wanted.
-                Err(error) if error.kind() == ErrorKind::BrokenPipe => false,
-                Err(error) => {
-                    lost = Some(error);
-                    false
-                }
-            }
-        }
+        true
     };
-    let outcome = answered(&data, &request, json, &mut show).await;
-    match lost {
-        Some(error) => {
-            Err(Failure::other(format!("the answer could not be written, not all of it: {error}")))
-        }
-        None => outcome,
+    patiently(data, &Request::parse(words, None)?, &mut collect).await?;
+    if warnings.is_empty() {
+        return Ok(());
+    }
+    failure::talk(&format!("{}. Go on? [y/N]", warnings.join("; ")));
+    match stdin().lines().next() {
+        Some(Ok(reply)) if ["y", "yes"].contains(&&*reply.trim().to_lowercase()) => Ok(()),
+        _ => Err(Failure::other("nothing was written".into())),
     }
 }
 
@@ -192,12 +185,14 @@ async fn on_own_node(
     show: &mut Show<'_>,
 ) -> Result<ExitCode, Failure> {
     // A sync tells what it took: nothing may move beside it.
-    let alone = matches!(request.arguments.command, Command::Sync { .. });
+    let alone = matches!(request.arguments.command, Command::Sync { .. } | Command::Leave { .. });
     // Only a running node gets back what is set aside.
     let mut builder = Node::builder(data).mdns(false).listen([]).known_peers(!alone).quarantine(false);
     if !request.arguments.command.needs_network() {
         builder = builder.offline(true);
     }
+    let accepts = matches!(request.arguments.command, Command::Init { accept_key: true });
+    let builder = builder.accept_key(accepts).on_demand(request.arguments.command.names_its_spaces());
     let node = arguments::tuned(builder)?.open().await?;
     observe::name(&node);
     let unusable = node.unusable();
@@ -207,11 +202,11 @@ async fn on_own_node(
         true => serve::beside(data, &node, command).await,
         false => command.await,
     };
-    let spaces = node.spaces();
+    let spaces = node.open_spaces();
     let closed = node.close().await;
     outcome?;
-    // What a restore gives up it has said itself, and so has a doctor.
-    if !matches!(request.arguments.command, Command::Restore { .. } | Command::Doctor) {
+    // These commands report a new id themselves.
+    if !matches!(request.arguments.command, Command::Restore(_) | Command::Doctor | Command::Adopt(_)) {
         serve::incidents(&spaces).iter().for_each(|words| failure::talk(words));
     }
     for (space, why) in unusable.into_iter().filter(|_| !matches!(request.arguments.command, Command::Doctor))

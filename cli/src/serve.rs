@@ -15,7 +15,7 @@ use tokio::sync::Notify;
 use crate::arguments::{self, Serve};
 use crate::failure::{Failure, talk};
 use crate::observe::{self, Endpoint};
-use crate::socket::Socket;
+use crate::socket::{self, Socket};
 
 /// Where a node listens that was told nothing else; pages dial the last.
 const EVERYWHERE: [&str; 3] = ["/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1", "/ip4/0.0.0.0/tcp/0/ws"];
@@ -35,14 +35,18 @@ pub(crate) enum Reader {
 
 /// Runs until SIGINT or SIGTERM.
 pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<(), Failure> {
-    let builder = builder(data, options)?;
+    let builder = arguments::tuned(builder(data, options)?)?;
     let mut signals = Signals::listen()?;
     let endpoint = match options.metrics {
         Some(address) => Some(Endpoint::open(address).await?),
         None => None,
     };
     let metrics = endpoint.as_ref().map(Endpoint::address);
-    let node = arguments::tuned(builder)?.open().await?;
+    let node = tokio::select! {
+        biased;
+        () = signals.come() => return Ok(()),
+        node = open(data, &builder) => node?,
+    };
     observe::name(&node);
     for (space, why) in node.unusable() {
         talk(&format!("the space {space} cannot be used: {why}"));
@@ -62,6 +66,19 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
     drop(socket);
     node.close().await?;
     Ok(())
+}
+
+/// Opens the node. A short command frees the data directory in a moment; a running node does not.
+async fn open(data: &Path, builder: &Builder) -> Result<Node, Failure> {
+    for _ in 0..crate::PATIENCE {
+        match builder.clone().open().await.map_err(Failure::from) {
+            Err(failure) if failure.is_locked() && !socket::answers(data).await => {
+                tokio::time::sleep(crate::PAUSE).await
+            }
+            outcome => return outcome,
+        }
+    }
+    Ok(builder.clone().open().await?)
 }
 
 /// Tells whoever watches over this node, if it is to.

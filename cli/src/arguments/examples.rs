@@ -14,7 +14,7 @@ join rejoin:aeba... --as work               # this device calls it otherwise
 spaces
 spaces --json
 leave board
-leave work
+leave work --tell /ip4/192.168.1.7/tcp/7000 # the other members stop listing this device
 forget board board                          # refused while something is nowhere else
 forget board board --even-so
 ticket board
@@ -26,9 +26,17 @@ members board --json
 quota board 'Bo phone' 100MB
 quota board 'Bo phone'                      # as much as it likes
 revoke board 'Bo phone'
-revoke board 5f3a09c2
+revoke board 5f3a09c2 --as-of 2h            # and take back its last two hours
 adopt board 'Bo phone'
-adopt board 5f3a09c2 --json
+adopt board 5f3a09c2 --preview
+rename board localhost 'Bo phone'
+rename board 5f3a09c2 Bo
+invitations board
+invitations board --cancel 9c41d07e
+merge notes board --preview
+merge notes board
+purge board
+purge board --json
 ls board
 ls board --json
 token board
@@ -132,6 +140,8 @@ doc history board/plan --json
 doc compact board/plan
 doc compact board/plan --json
 import board/cities cities.json
+import board/cities cities.csv --key name
+import board board.json                     # what `export board` wrote
 import board/cities -                       # from standard input
 export board
 export board/cities --json
@@ -141,7 +151,7 @@ watch board
 watch board/tasks --json
 query board/tasks --by due --to '"2026-12-24"' --limit 20
 query board/tasks --by owner --by due --equal ada
-feed board --json
+feed board --since yesterday
 feed board/tasks --since 1207.5a3f09c2d4e1b768
 sync board /ip4/192.168.1.7/tcp/7000
 sync board /ip4/192.168.1.7/tcp/7000 --json # bytes, rows and round trips
@@ -162,8 +172,9 @@ services board printer --json
 verify
 verify board.backup
 backup all.backup                           # every space
-backup board board.backup
+backup board board-2026-12-24.backup
 restore board.backup
+restore board.backup --into-space           # deleted rows, for all devices
 restore all.backup board --as old
 salvage quarantine/1f0c-1.redb
 salvage quarantine/1f0c-1.redb --alone

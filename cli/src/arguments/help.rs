@@ -11,17 +11,18 @@ use super::Arguments;
 use super::examples::EXAMPLES;
 
 /// Every command, by what somebody wants to do.
-const TASKS: [(&str, &[&str]); 7] = [
-    ("Begin and share", &["new", "ticket", "join", "members", "quota", "revoke", "adopt", "serve", "sync"]),
+const TASKS: [(&str, &[&str]); 8] = [
+    ("Begin and share", &["new", "ticket", "join", "serve", "sync"]),
+    ("Closed spaces", &["members", "invitations", "rename", "quota", "revoke", "adopt"]),
     (
         "See how things stand",
         &["status", "peers", "here", "services", "spaces", "ls", "explain", "diff", "doctor"],
     ),
     ("Read and write", &["counter", "bounded", "set", "map", "register", "list", "log", "queue", "doc"]),
-    ("Many at once", &["import", "export", "batch", "query"]),
+    ("Many at once", &["import", "export", "batch", "query", "merge"]),
     ("Follow and go back", &["watch", "feed", "undo", "redo", "token", "forget-once"]),
     ("Keep it safe", &["voters", "backup", "restore", "verify", "salvage", "lost", "record"]),
-    ("This device", &["init", "protect", "leave", "forget", "completions", "man", "demo"]),
+    ("This device", &["init", "protect", "leave", "forget", "purge", "completions", "man", "demo"]),
 ];
 
 const TEMPLATE: &str = "\

@@ -2,8 +2,11 @@
 
 mod environment;
 mod examples;
+mod files;
 mod help;
+mod history;
 mod objects;
+mod values;
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -11,14 +14,18 @@ use std::time::Duration;
 
 use clap::{Args, ColorChoice, Parser, Subcommand};
 use clap_complete::Shell;
-use rejoin::{Cursor, Multiaddr, PeerId, Quorum, Role, Ticket, Token};
+use rejoin::{Multiaddr, PeerId, Quorum, Role, Ticket, Token};
 
 use crate::commands::Receipt;
 use crate::observe::Format;
 
 pub(crate) use environment::{default_directory, tuned};
+pub(crate) use files::{Backup, Batch, Import, Merge, Restore};
 pub(crate) use help::command;
+pub(crate) use history::{Adopt, Feed, Revoke};
 pub(crate) use objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
+pub(crate) use values::{When, kind};
+use values::{bytes, time, token};
 
 /// What the help of a command calls the options that all commands take.
 const EVERYWHERE: &str = "With every command";
@@ -65,11 +72,48 @@ pub(crate) struct RequestArguments {
     /// Print the token of the space afterwards: what has seen the change, for `--after` on another device.
     #[arg(long, global = true, help_heading = EVERYWHERE)]
     pub(crate) token: bool,
+    /// Take values, and the cells of a table, as text even if they look like JSON.
+    #[arg(long = "text", global = true, help_heading = EVERYWHERE)]
+    pub(crate) as_text: bool,
     #[command(subcommand)]
     pub(crate) command: Command,
 }
 
 impl RequestArguments {
+    /// The file whose content the command works on.
+    pub(crate) fn file(&self) -> Option<&str> {
+        match &self.command {
+            Command::Import(Import { file, .. }) | Command::Batch(Batch { file, .. }) => Some(file),
+            Command::Doc(Doc::Text { text, .. }) if text == "-" && !self.as_text => Some("-"),
+            Command::Protect { off: false } => Some("-"),
+            _ => None,
+        }
+    }
+
+    /// With `--text`, turns each value into a JSON string.
+    pub(crate) fn quote_texts(&mut self) {
+        let words: Vec<&mut String> = match &mut self.command {
+            Command::Set(Set::Add { element, .. } | Set::Rm { element, .. } | Set::Has { element, .. }) => {
+                vec![element]
+            }
+            Command::Map(Map::Put { value, .. })
+            | Command::Register(Register::Put { value, .. })
+            | Command::List(
+                List::Push { value, .. } | List::Insert { value, .. } | List::Set { value, .. },
+            )
+            | Command::Log(Log::Append { value, .. })
+            | Command::Queue(Queue::Push { value, .. })
+            | Command::Doc(Doc::Set { value, .. } | Doc::Insert { value, .. } | Doc::Push { value, .. })
+            | Command::Here { set: Some(value), .. } => vec![value],
+            Command::Query(Query { equal, from, to, .. }) => equal.iter_mut().chain(from).chain(to).collect(),
+            _ => Vec::new(),
+        };
+        words
+            .into_iter()
+            .filter(|_| self.as_text)
+            .for_each(|word| *word = serde_json::json!(word).to_string());
+    }
+
     pub(crate) fn receipt(&self) -> Receipt {
         self.confirm.map(|quorum| (quorum, Duration::from_secs(self.within)))
     }
@@ -78,7 +122,11 @@ impl RequestArguments {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
     /// Make the data directory and the key of this device, if they are not there.
-    Init,
+    Init {
+        /// Go on with a device.key that was replaced, or with a new one if it is missing. The old key's rights are lost.
+        #[arg(long)]
+        accept_key: bool,
+    },
     /// Begin a space.
     New {
         /// What this device calls it.
@@ -89,8 +137,9 @@ pub(crate) enum Command {
     },
     /// Join a space that somebody else began.
     Join {
-        /// What `ticket` printed on the other device.
-        ticket: String,
+        /// What `ticket` printed on the other device, or a message that contains it.
+        #[arg(required = true)]
+        ticket: Vec<String>,
         /// What this device calls it.
         #[arg(long = "as", value_name = "NAME")]
         name: Option<String>,
@@ -101,6 +150,9 @@ pub(crate) enum Command {
     Leave {
         /// The name of the space, or the beginning of its id.
         space: String,
+        /// For a closed space: send the last changes to the member at this address, and end the membership.
+        #[arg(long, value_name = "ADDRESS")]
+        tell: Option<Multiaddr>,
     },
     /// Delete a space from this device. Others keep what they have.
     #[command(after_help = "\
@@ -137,10 +189,10 @@ an admin of the space in time: keep `rejoin serve` running here.")]
         /// The name of the space, or the beginning of its id.
         space: String,
     },
-    /// Say how much of a closed space may be one member's.
+    /// Set a member's storage quota.
     #[command(after_help = "\
-Whoever has more is heard slowly: every device takes in as much of it in a day as it may have, enough for it to remove things.
-Nothing that was taken in is given up. `members` shows what was said. Only whoever is above may say it.")]
+Other devices hold back changes that would exceed it, until the member has deleted enough. The member still receives their changes.
+`members` shows quotas and their use. Only an admin above the member may set it.")]
     Quota {
         /// The name of the space, or the beginning of its id.
         space: String,
@@ -150,27 +202,27 @@ Nothing that was taken in is given up. `members` shows what was said. Only whoev
         #[arg(value_parser = bytes)]
         size: Option<u64>,
     },
-    /// Remove a member of a closed space, and whomever it let in.
-    #[command(after_help = "\
-Whoever hears of it has no more dealings with them. What of theirs has come to this device stays; what they wrote beside counts nowhere,
-unless somebody adopts it. Only whoever is above may remove: the owner everybody, an admin those whom it let in. Every device may remove
-itself.")]
-    Revoke {
+    /// Give a member another name.
+    Rename {
         /// The name of the space, or the beginning of its id.
         space: String,
         /// The name of the member, or the beginning of its key.
         member: String,
+        /// Its new name.
+        name: String,
     },
-    /// Take over what a removed member wrote and does not count.
-    #[command(after_help = "\
-What reached this device of it, and is still among its recent changes, is written again in the name of this device. Where somebody has
-written since, that stays.")]
-    Adopt {
+    /// List the open invitations of a closed space, or cancel one.
+    Invitations {
         /// The name of the space, or the beginning of its id.
         space: String,
-        /// The name of the former member, or the beginning of its key.
-        member: String,
+        /// Cancel this one: its ticket, or the beginning of its id.
+        #[arg(long, value_name = "ID")]
+        cancel: Option<String>,
     },
+    /// Remove a member of a closed space, and the members that it let in.
+    Revoke(Revoke),
+    /// Take over the revoked changes of a removed member.
+    Adopt(Adopt),
     /// List the objects of a space.
     Ls {
         /// The name of the space, or the beginning of its id.
@@ -269,12 +321,17 @@ others.")]
     /// Text and nested data that people write at once, with its history.
     #[command(subcommand)]
     Doc(Doc),
-    /// Put many rows into a map: a JSON object, or JSON lines {"key": .., "value": ..}.
-    Import {
-        /// SPACE/PATH of the map.
-        target: String,
-        /// The file; `-` reads standard input.
-        file: String,
+    /// Import a file: a table, records, or what `export` wrote.
+    Import(Import),
+    /// Copy the data of one space into another.
+    Merge(Merge),
+    /// Erase deleted and overwritten values from this device.
+    #[command(after_help = "\
+It empties the recent history, the undo history and the change feed, then rewrites the file. Run it on every device, after a sync.
+Documents keep their history, and backups keep what they hold.")]
+    Purge {
+        /// The name of the space, or the beginning of its id.
+        space: String,
     },
     /// Print data as JSON: a space, or one object of it.
     Export {
@@ -282,21 +339,7 @@ others.")]
         target: String,
     },
     /// One transaction of JSON lines from standard input, such as {"map": PATH, "put": KEY, "value": V}.
-    #[command(after_help = "\
-Lines: {\"map\": PATH, \"put\": KEY, \"value\": V}  {\"map\": PATH, \"rm\": KEY}  {\"counter\": PATH, \"add\": N}
-       {\"bounded\": PATH, \"add\": N}  {\"bounded\": PATH, \"take\": N}  {\"bounded\": PATH, \"give\": N, \"to\": REPLICA}
-       {\"set\": PATH, \"add\": E}  {\"set\": PATH, \"rm\": E}  {\"register\": PATH, \"put\": V}
-       {\"list\": PATH, \"push\": V}  {\"log\": PATH, \"append\": V}")]
-    Batch {
-        /// The name of the space, or the beginning of its id.
-        space: String,
-        /// The file; `-` reads standard input.
-        #[arg(default_value = "-")]
-        file: String,
-        /// Do it once, however often and wherever it is asked for under this key.
-        #[arg(long, value_name = "KEY")]
-        once: Option<String>,
-    },
+    Batch(Batch),
     /// Print changes as they happen, until interrupted.
     Watch {
         /// SPACE or SPACE/PATH.
@@ -308,26 +351,8 @@ Lines: {\"map\": PATH, \"put\": KEY, \"value\": V}  {\"map\": PATH, \"rm\": KEY}
 
 The first call for some fields lists the whole map once; from then on this device keeps the list in step.")]
     Query(Query),
-    /// Print what has changed since a place, with what was there before, and the place to ask from next time.
-    #[command(after_help = "\
-The first call, and one that comes too late, prints what is there (\"anew\": true). From the first call on the space notes its
-changes, 16 MB of them: --keep and --days say how much. Counters, lists and documents are only said to have changed.")]
-    Feed {
-        /// SPACE, or SPACE/PATHS for those that begin so.
-        target: String,
-        /// The cursor that was printed last.
-        #[arg(long, value_name = "CURSOR", value_parser = cursor)]
-        since: Option<Cursor>,
-        /// Keep so many megabytes of changes from now on.
-        #[arg(long, value_name = "MEGABYTES")]
-        keep: Option<u64>,
-        /// Keep changes for so many days: an archive of what was removed and overwritten, on this device.
-        #[arg(long, value_name = "DAYS")]
-        days: Option<u32>,
-        /// Note nothing any more, and drop what was noted.
-        #[arg(long, conflicts_with_all = ["since", "keep", "days"])]
-        off: bool,
-    },
+    /// Print who changed what since a time or cursor, and the cursor for the next call.
+    Feed(Feed),
     /// Sync a space with one peer, once, until both hold the same.
     Sync {
         /// The name of the space, or the beginning of its id.
@@ -374,31 +399,9 @@ other, and which rows change together. `cargo run -p rejoin-sim -- replay FILE` 
         what: Option<String>,
     },
     /// Save spaces in one file: one of them or all, while everything goes on.
-    #[command(
-        allow_missing_positional = true,
-        after_help = "\
-An older backup of that name is replaced when the new one is complete; anything else of that name is left alone.
-The file holds all data, readable for whoever has it. It does not hold the key of this device."
-    )]
-    Backup {
-        /// The name of the space, or the beginning of its id; all of them without it.
-        space: Option<String>,
-        /// Where the backup is to lie.
-        file: String,
-    },
-    /// Bring back what a backup holds. Spaces that are here already are not touched.
-    #[command(after_help = "\
-What comes back writes under a new id and syncs with the others as it always did: nothing that they have is lost, and
-nothing that they removed comes back.")]
-    Restore {
-        /// The backup.
-        file: String,
-        /// One space of it, by its name or the beginning of its id; all of them without it.
-        space: Option<String>,
-        /// What this device calls that one.
-        #[arg(long = "as", value_name = "NAME", requires = "space")]
-        name: Option<String>,
-    },
+    Backup(Backup),
+    /// Bring back what a backup holds: whole spaces, or deleted rows.
+    Restore(Restore),
     /// Write again what only a damaged file still holds: changes of this device that nobody else has.
     #[command(after_help = "\
 `status` names the files that `serve` has set aside. Salvage after the space was in sync with another device, through the
@@ -413,7 +416,7 @@ running node: what others removed stays removed, and what they know is left alon
         #[arg(long)]
         others: bool,
     },
-    /// List what had to give way: a device was restored or cloned unnoticed and wrote twice under one id.
+    /// List what had to give way: writes of a cloned device under one id, or different tries under one --once key.
     #[command(after_help = "\
 One of two changes under one name stays, the same everywhere; the other is set aside on the devices that saw it go. Some of
 what is listed was removed in the ordinary way, which nothing can tell apart: look before you write it again.")]
@@ -487,13 +490,19 @@ impl Command {
     pub(crate) fn target(&self) -> Option<&str> {
         match self {
             Self::Token { space } | Self::ForgetOnce { space, .. } | Self::Ls { space } => Some(space),
-            Self::Batch { space, .. } | Self::Lost { space, .. } | Self::Record { space } => Some(space),
+            Self::Batch(Batch { space, .. }) | Self::Lost { space, .. } | Self::Record { space } => {
+                Some(space)
+            }
             Self::Voters { space, .. } | Self::Services { space, .. } => Some(space),
             Self::Undo { space, .. } | Self::Redo { space } | Self::Here { space, .. } => Some(space),
-            Self::Adopt { space, .. } => Some(space),
-            Self::Import { target, .. } | Self::Export { target } | Self::Watch { target } => Some(target),
+            Self::Adopt(Adopt { space, .. })
+            | Self::Rename { space, .. }
+            | Self::Merge(Merge { into: space, .. }) => Some(space),
+            Self::Import(Import { target, .. }) | Self::Export { target } | Self::Watch { target } => {
+                Some(target)
+            }
             Self::Explain(Explain { target, .. }) => Some(target),
-            Self::Feed { target, .. } | Self::Query(Query { target, .. }) => Some(target),
+            Self::Feed(Feed { target, .. }) | Self::Query(Query { target, .. }) => Some(target),
             Self::Counter(Counter::Add { target, .. } | Counter::Get { target }) => Some(target),
             Self::Bounded(command) => Some(command.target()),
             Self::Set(
@@ -518,8 +527,10 @@ impl Command {
     pub(crate) fn needs_network(&self) -> bool {
         // Somebody has to be reached who lets this device in.
         let is_invited = |ticket: &str| ticket.parse::<Ticket>().is_ok_and(|ticket| ticket.role().is_some());
-        matches!(self, Self::Sync { .. } | Self::Watch { .. } | Self::Doctor)
-            || matches!(self, Self::Join { ticket, .. } if is_invited(ticket))
+        matches!(
+            self,
+            Self::Sync { .. } | Self::Watch { .. } | Self::Doctor | Self::Leave { tell: Some(_), .. }
+        ) || matches!(self, Self::Join { ticket, .. } if is_invited(&ticket.join(" ")))
     }
 
     /// Whether it goes on for long, so that others have to be able to use the node meanwhile.
@@ -535,36 +546,19 @@ impl Command {
         }
     }
 
-    /// The file whose content it works on.
-    pub(crate) fn file(&self) -> Option<&str> {
-        match self {
-            Self::Import { file, .. } | Self::Batch { file, .. } => Some(file),
-            Self::Protect { off: false } => Some("-"),
-            _ => None,
-        }
+    /// Whether it needs only the spaces that it names, so that the others can stay closed.
+    pub(crate) fn names_its_spaces(&self) -> bool {
+        !self.is_long()
+            && !matches!(
+                self,
+                Self::Spaces
+                    | Self::Status
+                    | Self::Doctor
+                    | Self::Peers
+                    | Self::Diff { .. }
+                    | Self::Restore(_)
+                    | Self::Verify { what: None }
+                    | Self::Backup(Backup { space: None, .. })
+            )
     }
-}
-
-/// A number and its unit.
-fn quantity(text: &str, units: &[(&str, u64)]) -> Option<u64> {
-    let part = |(unit, size): &(&str, u64)| text.strip_suffix(unit)?.parse::<u64>().ok()?.checked_mul(*size);
-    units.iter().find_map(part)
-}
-
-fn time(text: &str) -> Result<Duration, String> {
-    let seconds = quantity(text, &[("s", 1), ("m", 60), ("h", 60 * 60), ("d", 24 * 60 * 60)]);
-    seconds.map(Duration::from_secs).ok_or_else(|| "write a time such as 30m, 12h or 7d".into())
-}
-
-fn bytes(text: &str) -> Result<u64, String> {
-    quantity(text, &[("KB", 1000), ("MB", 1_000_000), ("GB", 1_000_000_000)])
-        .ok_or_else(|| "write a size such as 500KB, 100MB or 2GB".into())
-}
-
-fn token(text: &str) -> Result<Token, String> {
-    text.parse().map_err(|_| "it is no token: `rejoin token SPACE` prints one".into())
-}
-
-fn cursor(text: &str) -> Result<Cursor, String> {
-    text.parse().map_err(|_| "it is no cursor: `rejoin feed SPACE` prints one".into())
 }

@@ -12,7 +12,7 @@ pub(crate) enum Counter {
         /// How much.
         #[arg(default_value_t = 1, allow_negative_numbers = true)]
         n: i64,
-        /// Count it once, however often and wherever it is asked for under this key.
+        /// Count it once, however often and wherever it is asked for under this key. Each try must add the same.
         #[arg(long, value_name = "KEY")]
         once: Option<String>,
     },
@@ -90,6 +90,9 @@ pub(crate) enum Set {
         /// For so many seconds only.
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u64>,
+        /// Write even what is already there, so that it beats edits and removals not received yet.
+        #[arg(long)]
+        force: bool,
     },
     /// Remove an element.
     Rm {
@@ -126,6 +129,9 @@ pub(crate) enum Map {
         /// For so many seconds only.
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u64>,
+        /// Write even what is already there, so that it beats edits and removals not received yet.
+        #[arg(long)]
+        force: bool,
     },
     /// Print the value of a key.
     Get {
@@ -416,14 +422,19 @@ pub(crate) enum Doc {
         text: String,
     },
     /// Make a text read like this, by the smallest change that does.
+    #[command(after_help = "\
+If two devices make the same change while apart, it appears twice. Write a starter text with --seed, and run a formatter on one device.")]
     Text {
         /// SPACE/PATH.
         target: String,
         /// The text; it is made if there is none.
         path: String,
-        /// All of it.
-        #[arg(allow_hyphen_values = true)]
+        /// All of it; `-` reads standard input.
+        #[arg(allow_hyphen_values = true, default_value = "-")]
         text: String,
+        /// Write it only if there is no text yet, and once for all devices that seed the same.
+        #[arg(long)]
+        seed: bool,
     },
     /// Remove what is at a path.
     Rm {
@@ -472,6 +483,9 @@ pub(crate) enum Register {
         /// For so many seconds only.
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u64>,
+        /// Write even what is already there, so that it beats edits and removals not received yet.
+        #[arg(long)]
+        force: bool,
     },
     /// Print the value.
     Get {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::{Answer, Progress, Unit};
-use crate::arguments::Command;
+use crate::arguments;
 use crate::failure::{DAMAGED, Failure};
 
 /// The file as the node that does the work has to name it: that may run in another folder.
@@ -20,25 +20,11 @@ pub(crate) fn absolute(file: &str) -> Result<String, Failure> {
     path.into_os_string().into_string().map_err(|_| cannot("the folder that it is in has no name in Unicode"))
 }
 
-/// Does what one of the commands about files of spaces asks.
-pub(super) async fn run(node: &Node, command: &Command, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    match command {
-        Command::Backup { space, file } => backup(node, space.as_deref(), file, answer).await,
-        Command::Restore { file, space, name } => {
-            let what = Restore { only: space.clone(), name: name.clone() };
-            restore(node, file, what, answer).await
-        }
-        Command::Salvage { file, alone, others } => {
-            salvage(node, file, Salvage { alone: *alone, others: *others }, answer).await
-        }
-        other => unreachable!("{other:?} is about no file of spaces"),
-    }
-}
-
-async fn backup(
+/// With `advises`, it also reminds owners of their key.
+pub(super) async fn backup(
     node: &Node,
-    space: Option<&str>,
-    file: &str,
+    arguments::Backup { space, file, force }: &arguments::Backup,
+    advises: bool,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
     let file = PathBuf::from(absolute(file)?);
@@ -47,8 +33,32 @@ async fn backup(
         None => all(node)?,
     };
     let (tell, told) = watch::channel(None);
-    let work = node.backup(&spaces, file.clone(), move |now| _ = tell.send_replace(Some((now.done, now.of))));
+    let progress = move |now: rejoin::Progress| _ = tell.send_replace(Some((now.done, now.of)));
+    let work = async {
+        if *force {
+            node.backup_replacing(&spaces, &file, progress).await
+        } else {
+            node.backup(&spaces, &file, progress).await
+        }
+    };
+    for aside in node.quarantined().iter().map(|file| file.display().to_string()) {
+        for space in spaces.iter().filter(|space| aside.contains(&space.id().to_string())) {
+            answer.note(format!(
+                "{} was damaged and may lack rows: `rejoin salvage {aside}` brings them back",
+                space.name()
+            ));
+        }
+    }
     let saved = with_progress(work, told, Unit::Rows, answer).await?;
+    let is_own = |space: &&Space| {
+        space.is_closed() && space.genesis().ok().flatten().is_some_and(|it| it.owner() == node.device())
+    };
+    if let Some(space) = spaces.iter().filter(|_| advises).find(is_own) {
+        answer.note(format!(
+            "this device owns {}, and a backup does not hold its key: keep a copy of device.key too",
+            space.name()
+        ));
+    }
     let bytes = std::fs::metadata(&file).map_or(0, |facts| facts.len());
     let spaces: Vec<Value> = saved.iter().map(describe).collect();
     answer.say(json!({ "file": file.display().to_string(), "bytes": bytes, "spaces": spaces }));
@@ -69,23 +79,40 @@ fn all(node: &Node) -> Result<Vec<Space>, Failure> {
     }
 }
 
-async fn restore(node: &Node, file: &str, what: Restore, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    let file = PathBuf::from(absolute(file)?);
+pub(super) async fn restore(
+    node: &Node,
+    asked: &arguments::Restore,
+    advises: bool,
+    answer: &mut Answer<'_>,
+) -> Result<(), Failure> {
+    let file = PathBuf::from(absolute(&asked.file)?);
+    let what = Restore { only: asked.space.clone(), name: asked.name.clone() };
     let (tell, told) = watch::channel(None);
     let work = node.restore(file, what, move |now| _ = tell.send_replace(Some((now.done, now.of))));
     let spaces = with_progress(work, told, Unit::Bytes, answer).await?;
     let mut restored = Vec::new();
     for (space, saved) in spaces {
+        if advises && space.role().is_none() {
+            answer.note(format!("this device is no member of {}: put the saved device.key into the data directory, or get an invitation", space.name()));
+        }
         let mut described = describe(&saved);
         described["name"] = space.name().into();
         described["retired"] = saved.about.replica.map(|old| old.to_string()).into();
         restored.push(described);
     }
     answer.say(restored.into());
+    if advises {
+        answer.note("rows deleted since this backup go again at the next sync; after it, `restore --into-space` brings them back");
+    }
     Ok(())
 }
 
-async fn salvage(node: &Node, file: &str, what: Salvage, answer: &mut Answer<'_>) -> Result<(), Failure> {
+pub(super) async fn salvage(
+    node: &Node,
+    file: &str,
+    what: Salvage,
+    answer: &mut Answer<'_>,
+) -> Result<(), Failure> {
     let Salvaged { written, here, removed, overtaken, of_others, before, unreadable } =
         node.salvage(absolute(file)?, what).await.map_err(|error| match error {
             Error::NotYetInSync => {

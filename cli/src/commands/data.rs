@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
-use rejoin::core::row::Kind;
-use rejoin::{Change, Node, Space};
-use serde_json::{Value, json};
+use rejoin::core::crdt::{Keys, LwwMapView, OrSetView};
+use rejoin::core::row::ReadRows;
+use rejoin::core::value::encode_element;
+use rejoin::{Batch, Change, Commit, Error, Node, Space, Value};
+use serde_json::json;
 
-use super::{Answer, Progress, Receipt, Unit, queue, sequences, settle, target, value};
+use super::authors::Authors;
+use super::export::Pair;
+use super::{Answer, Receipt, settle, target, value};
 use crate::arguments::{Counter, Map, Register, Set};
 use crate::failure::Failure;
-
-/// An export of fewer rows is there before anybody could read how far it has come.
-const MANY: u64 = 10_000;
 
 pub(super) async fn counter(
     node: &Node,
@@ -26,7 +27,8 @@ pub(super) async fn counter(
     match command {
         Counter::Add { n, once: Some(key), .. } => {
             let add = space.batch(|batch| {
-                let is_first = batch.once(key)?;
+                let is_first =
+                    batch.once_with(key, json!({ "counter": path, "add": n }).to_string().as_bytes())?;
                 if is_first {
                     batch.add(&counter, *n);
                 }
@@ -57,22 +59,31 @@ pub(super) async fn set(
     let present =
         |element: &Value| Ok::<_, Failure>(json!({ "element": element, "present": set.contains(element)? }));
     let said = match command {
-        Set::Add { element, ttl, .. } => {
-            let element = value(element);
+        Set::Add { element, ttl, force, .. } => {
+            let element = value(element)?;
             let write = match ttl {
                 Some(seconds) => set.insert_for(element.clone(), Duration::from_secs(*seconds)),
+                None if *force => forced(&space, |batch| batch.insert(&set, element.clone())),
                 None => set.insert(element.clone()),
             };
             settle(write, receipt, answer).await?;
             present(&element)?
         }
         Set::Rm { element, .. } => {
-            let element = value(element);
+            let element = value(element)?;
+            if !set.contains(&element)? {
+                answer.note(format!("there was no element {} in {at}", json!(element)));
+            }
             settle(set.remove(&element), receipt, answer).await?;
             present(&element)?
         }
-        Set::Has { element, .. } => present(&value(element))?,
-        Set::Ls { .. } => set.elements()?.into(),
+        Set::Has { element, .. } => present(&value(element)?)?,
+        Set::Ls { .. } => {
+            return answer.rows(|rows| {
+                Ok(OrSetView::at(path)?
+                    .visit(&space.snapshot()?.rows(), &Keys::All, |element| rows.push(&element))?)
+            });
+        }
     };
     answer.say(said);
     Ok(())
@@ -88,42 +99,62 @@ pub(super) async fn map(
     let (space, path) = target(node, at)?;
     let map = space.map::<Value, Value>(path);
     let said = match command {
-        Map::Put { key, value: word, ttl, .. } => {
-            let value = value(word);
+        Map::Put { key, value: word, ttl, force, .. } => {
+            let (key, value) = (named(&space, path, key)?, value(word)?);
             let write = match ttl {
-                Some(seconds) => {
-                    map.put_for(key.as_str().into(), value.clone(), Duration::from_secs(*seconds))
-                }
-                None => map.put(key.as_str().into(), value.clone()),
+                Some(seconds) => map.put_for(key.clone(), value.clone(), Duration::from_secs(*seconds)),
+                None if *force => forced(&space, |batch| batch.put(&map, key.clone(), value.clone())),
+                None => map.put(key.clone(), value.clone()),
             };
             settle(write, receipt, answer).await?;
             json!({ "key": key, "value": value })
         }
         Map::Get { key: word, .. } => {
-            let key = named(&map, word)?;
+            let key = named(&space, path, word)?;
             let value = map.get(&key)?.ok_or_else(|| nothing(&format!("{at} {word}")))?;
             json!({ "key": key, "value": value })
         }
-        Map::Conflicts { key, .. } => map.conflicts(&named(&map, key)?)?.into(),
-        Map::Rm { key, .. } => {
-            let key = named(&map, key)?;
+        Map::Conflicts { key, .. } => json!(map.conflicts(&named(&space, path, key)?)?),
+        Map::Rm { key: word, .. } => {
+            let key = named(&space, path, word)?;
+            if map.get(&key)?.is_none() {
+                answer.note(format!("there was nothing at {at} {word}"));
+            }
             settle(map.remove(&key), receipt, answer).await?;
             json!({ "key": key })
         }
         Map::Ls { .. } => {
-            map.entries()?.into_iter().map(|(key, value)| json!({ "key": key, "value": value })).collect()
+            let snapshot = space.snapshot()?;
+            return answer.rows(|rows| {
+                Ok(LwwMapView::at(path)?
+                    .visit(&snapshot.rows(), &Keys::All, |key, value| rows.push(&Pair { key, value }))?)
+            });
         }
     };
     answer.say(said);
     Ok(())
 }
 
-/// The key that a word means: text, or what is there under that number. Apps may count their keys, and imports too.
-fn named(map: &rejoin::Map<Value, Value>, word: &str) -> Result<Value, Failure> {
-    let text = Value::from(word);
-    let number = value(word);
-    let is_number = number.is_number() && map.get(&text)?.is_none() && map.get(&number)?.is_some();
-    Ok(if is_number { number } else { text })
+/// The key that a word names: its text, unless the map only has a key that prints as this word, such as `17` or `[1,2]`.
+pub(super) fn named(space: &Space, path: &str, word: &str) -> Result<Value, Error> {
+    let (map, text) = (LwwMapView::at(path)?, Value::from(word));
+    let parsed = value(word).ok().filter(|key| key.as_str().is_none());
+    let numbers = parsed.as_ref().and_then(Value::spellings).into_iter().flatten().take(2);
+    for key in [text.clone()].into_iter().chain(parsed).chain(numbers) {
+        let row = map.object().row(&encode_element(&key)?)?;
+        if !space.read(|rows| rows.entries(&row))?.is_empty() {
+            return Ok(key);
+        }
+    }
+    Ok(text)
+}
+
+/// A write that counts even if its value is already there.
+fn forced(space: &Space, write: impl FnOnce(&mut Batch<'_, '_>)) -> Commit<()> {
+    space.batch(|batch| {
+        write(batch.force());
+        Ok(())
+    })
 }
 
 pub(super) async fn register(
@@ -136,10 +167,11 @@ pub(super) async fn register(
     let (space, path) = target(node, at)?;
     let register = space.register::<Value>(path);
     let said = match command {
-        Register::Put { value: word, ttl, .. } => {
-            let value = value(word);
+        Register::Put { value: word, ttl, force, .. } => {
+            let value = value(word)?;
             let write = match ttl {
                 Some(seconds) => register.put_for(value.clone(), Duration::from_secs(*seconds)),
+                None if *force => forced(&space, |batch| batch.set(&register, value.clone())),
                 None => register.put(value.clone()),
             };
             settle(write, receipt, answer).await?;
@@ -147,7 +179,7 @@ pub(super) async fn register(
         }
         Register::Get { .. } => register.get()?.ok_or_else(|| nothing(at))?,
         Register::Conflicts { .. } => {
-            answer.say(register.conflicts()?.into());
+            answer.say(json!(register.conflicts()?));
             return Ok(());
         }
     };
@@ -155,19 +187,22 @@ pub(super) async fn register(
     Ok(())
 }
 
-fn nothing(at: &str) -> Failure {
+pub(super) fn nothing(at: &str) -> Failure {
     Failure::other(format!("there is nothing at {at}"))
 }
 
-/// What two histories of one device lost; with `forget` for the last time.
+/// Lists the writes that gave way; with `forget` for the last time.
 pub(super) fn lost(node: &Node, space: &str, forget: bool, answer: &mut Answer<'_>) -> Result<(), Failure> {
     let space = super::space(node, space)?;
-    let mut told = Vec::new();
+    let (mut told, mut authors) = (Vec::new(), Authors::of(&space));
     for lost in space.lost()? {
-        told.push(json!({
-            "path": lost.path, "kind": lost.kind.to_string(), "key": lost.key, "value": lost.value,
-            "author": lost.author.to_string(), "time": lost.time.millis(),
-        }));
+        told.push(authors.named(
+            Some(lost.author),
+            json!({
+                "path": lost.path, "kind": lost.kind.to_string(), "key": lost.key, "value": lost.value,
+                "author": lost.author.to_string(), "time": lost.time.millis(),
+            }),
+        ));
         if forget {
             space.forget_lost(&lost)?;
         }
@@ -176,75 +211,21 @@ pub(super) fn lost(node: &Node, space: &str, forget: bool, answer: &mut Answer<'
     Ok(())
 }
 
-/// A map as a JSON object, a set as an array, all else as it is; a space as an array of its objects.
-pub(super) fn export(node: &Node, at: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    let (name, path) = at.split_once('/').map_or((at, None), |(name, path)| (name, Some(path)));
-    let space = super::space(node, name)?;
-    let wanted = |object: &&rejoin::ObjectInfo| path.is_none_or(|path| object.path == path);
-    let objects: Vec<_> = space.objects()?.into_iter().filter(|object| wanted(&object)).collect();
-    let of = objects.iter().map(|object| object.rows).sum();
-    let (mut exported, mut done) = (Vec::new(), 0);
-    for object in &objects {
-        let value = object_value(&space, object)?;
-        done += object.rows;
-        if done < of && done > MANY {
-            answer.progress(Progress { unit: Unit::Rows, done, of: Some(of), bytes: None });
-        }
-        exported.push(json!({ "path": object.path, "kind": object.kind.to_string(), "value": value }));
-    }
-    if path.is_none() {
-        answer.say(exported.into());
-        return Ok(());
-    }
-    match exported.len() {
-        0 => return Err(nothing(at)),
-        1 => answer.say(exported[0]["value"].take()),
-        // Objects of several kinds share the path.
-        _ => answer.say(exported.into()),
-    }
-    Ok(())
-}
-
-fn object_value(space: &Space, object: &rejoin::ObjectInfo) -> Result<Value, Failure> {
-    let path = &object.path;
-    Ok(match object.kind {
-        Kind::PN_COUNTER => space.counter(path).get()?.into(),
-        Kind::BOUNDED_COUNTER => space.bounded_counter(path).value()?.into(),
-        Kind::OR_SET => space.set::<Value>(path).elements()?.into(),
-        Kind::LWW_MAP => {
-            let entries = space.map::<Value, Value>(path).entries()?;
-            if entries.iter().all(|(key, _)| key.is_string()) {
-                let text = |key: Value| key.as_str().unwrap_or_default().to_owned();
-                Value::Object(entries.into_iter().map(|(key, value)| (text(key), value)).collect())
-            } else {
-                entries.into_iter().map(|(key, value)| json!({ "key": key, "value": value })).collect()
-            }
-        }
-        Kind::LWW_REGISTER => space.register::<Value>(path).get()?.unwrap_or_default(),
-        Kind::MV_REGISTER => space.multi_register::<Value>(path).values()?.into(),
-        Kind::FLAG => space.flag(path).get()?.into(),
-        Kind::LIST => space.list::<Value>(path).values()?.into(),
-        Kind::LOG => space.log::<Value>(path).tail(usize::MAX)?.iter().map(sequences::line).collect(),
-        Kind::QUEUE => space.queue::<Value>(path).jobs()?.iter().map(queue::job).collect(),
-        Kind::DOCUMENT => space.document(path).get("")?.unwrap_or_default(),
-        _ => json!({ "rows": object.rows }),
-    })
-}
-
 /// Until whoever watches goes away, or the node is closed.
 pub(super) async fn watch(node: &Node, at: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    let (name, wanted) = at.split_once('/').map_or((at, None), |(name, path)| (name, Some(path)));
-    let mut changes = super::space(node, name)?.changes();
+    let (space, wanted) = super::space_or_object(node, at)?;
+    let (mut changes, mut authors) = (space.changes(), Authors::of(&space));
     while let Some(change) = changes.next().await {
         match change {
             Change::Row { kind: of, path, key, value, author, time }
                 if wanted.is_none_or(|wanted| wanted == path) =>
             {
                 let time = time.map(|time| time.millis());
-                let author = author.map(|author| author.to_string());
-                answer.say(json!({
-                    "path": path, "kind": of.to_string(), "key": key, "value": value, "author": author, "time": time,
-                }));
+                let id = author.map(|author| author.to_string());
+                let row = json!({
+                    "path": path, "kind": of.to_string(), "key": key, "value": value, "author": id, "time": time,
+                });
+                answer.say(authors.named(author, row));
             }
             Change::Missed { reports } => answer.say(json!({ "missed": reports })),
             _ => {}

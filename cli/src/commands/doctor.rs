@@ -1,25 +1,62 @@
 //! What a node can tell of its own health. What lies around it, [`crate::doctor`] looks at.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rejoin::core::engine::Event;
 use rejoin::core::limits::CLOCK_AHEAD_MS;
-use rejoin::{Error, Multiaddr, Node, Space, What};
+use rejoin::core::row::ReadRows;
+use rejoin::{Author, Error, Multiaddr, Node, Space, What};
 use serde_json::json;
 
 use super::Answer;
 use crate::doctor::Check;
-use crate::render::count;
+use crate::render::{count, span};
 
 /// A store with more rows is not read to its end: whoever asks for a doctor does not wait for minutes.
 const ROWS: u64 = 200_000;
 /// How long known addresses have for an answer.
 const PATIENCE: Duration = Duration::from_secs(5);
 
+/// What is wrong, and what to do.
+pub(super) const KEY_CHANGED: [&str; 2] = [
+    "device.key was deleted or changed while this node runs",
+    "run `rejoin protect` or `rejoin protect --off` before it stops: that writes the key again",
+];
+
+pub(super) fn lost_tries(space: &Space) -> Option<String> {
+    let lost = space.lost_tries().ok().filter(|lost| !lost.is_empty())?.len() as u64;
+    Some(format!(
+        "{} lost in {}: devices used one --once key for different acts",
+        count(lost, "act"),
+        space.name()
+    ))
+}
+
 pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
     let mut checks = Vec::new();
     for space in node.spaces() {
         checks.push(store(&space).await);
+        let name = space.name();
+        checks.extend(lost_tries(&space).map(|found| {
+            Check::wrong(
+                "once",
+                found,
+                &format!("`rejoin lost {name}` lists them, and --forget clears the list"),
+            )
+        }));
+        if space.role().is_none() && space.genesis().ok().flatten().is_some() {
+            let found =
+                format!("{name} was created with another device key, and this one has no rights there");
+            checks.push(Check::wrong(
+                "owner",
+                found,
+                "put the owner's device.key back, or get an invitation from an admin",
+            ));
+        }
+    }
+    if !node.is_key_intact() {
+        checks.push(Check::wrong("key", KEY_CHANGED[0].into(), KEY_CHANGED[1]));
     }
     for (id, why) in node.unusable() {
         let mends = "`rejoin serve` sets a damaged file aside and gets what others have; `rejoin restore` takes a backup";
@@ -63,41 +100,52 @@ async fn store(space: &Space) -> Check {
     }
 }
 
-/// Whether anybody has dated a change later than now: then one of the two clocks is wrong.
+/// Names the devices whose latest change is dated in the future. Older changes do not count: the clock may be right by now.
 fn clock(node: &Node) -> Check {
-    // What cannot be read is told of its store.
-    let all: Vec<(u64, u128)> = node.spaces().iter().filter_map(|space| dated(space).ok()).collect();
-    let met: u64 = all.iter().map(|(met, _)| met).sum();
-    let ahead = all.iter().map(|(_, ahead)| *ahead).max().unwrap_or_default();
-    if ahead > u128::from(CLOCK_AHEAD_MS) {
-        let found = format!("somebody has dated a change {} s later than it is here, or more", ahead / 1000);
-        return Check::wrong("clock", found, "compare the clocks of your devices, and set the wrong one");
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
+    // A store that cannot be read has a check of its own.
+    let all: Vec<(Author, u64)> =
+        node.spaces().iter().flat_map(|space| latest(space).unwrap_or_default()).collect();
+    let ahead = all.iter().filter(|(_, millis)| millis.saturating_sub(CLOCK_AHEAD_MS) / 1000 > now);
+    let ahead: Vec<String> = ahead
+        .map(|(author, millis)| {
+            format!("the latest change of {} is dated {} ahead", called(author), span(millis / 1000 - now))
+        })
+        .collect();
+    if !ahead.is_empty() {
+        return Check::wrong(
+            "clock",
+            ahead.join(", "),
+            "compare the clocks of your devices, and set the wrong one; its next write clears this",
+        );
     }
     Check::fine(
         "clock",
-        match met {
-            0 => "no change of another device to compare it with".into(),
-            _ => "no change of another device is dated later than now".into(),
+        match all.iter().all(|(author, _)| author.is_here) {
+            true => "no change of another device to compare it with".into(),
+            false => "no device's latest change is dated later than now".into(),
         },
     )
 }
 
-/// How many changes of other devices a space has, unless it is large, and how many milliseconds ahead of now one of them is.
-fn dated(space: &Space) -> Result<(u64, u128), Error> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_millis());
-    let status = space.status()?;
-    let is_suspect = status.stats.clock_suspects > 0;
-    let (mut met, mut ahead) = (0, if is_suspect { u128::from(CLOCK_AHEAD_MS) + 1 } else { 0 });
-    if status.rows <= ROWS {
-        let own = space.author()?;
-        space.snapshot()?.rows().visit_rows(&mut |_, entries| {
-            for entry in entries.iter().filter(|entry| Some(entry.dot.replica) != own) {
-                met += 1;
-                ahead = ahead.max(u128::from(entry.timestamp().millis()).saturating_sub(now));
-            }
-        })?;
+fn called(author: &Author) -> String {
+    let id = author.device.map_or_else(|| author.replica.to_string(), |device| device.to_string());
+    let name = author.name.clone().filter(|name| !name.is_empty());
+    if author.is_here { "this device".into() } else { name.unwrap_or_else(|| format!("device {}", &id[..8])) }
+}
+
+/// Each author with the time of its latest live entry, among its last few changes.
+fn latest(space: &Space) -> Result<Vec<(Author, u64)>, Error> {
+    let (snapshot, mut rows, mut found) = (space.snapshot()?, BTreeMap::new(), Vec::new());
+    let earlier = space.version()?.iter().map(|(replica, seq)| (replica, seq.saturating_sub(1000))).collect();
+    snapshot.rows().visit_since(&earlier, &mut |key, dot| _ = rows.insert(dot.replica, key.clone()))?;
+    for (replica, key) in rows {
+        if let Some(entry) = snapshot.rows().entries(&key)?.iter().find(|entry| entry.dot.replica == replica)
+        {
+            found.push((space.author_of(&replica)?, entry.timestamp().millis()));
+        }
     }
-    Ok((met, ahead))
+    Ok(found)
 }
 
 fn addresses(node: &Node) -> Check {

@@ -1,8 +1,11 @@
 //! Documents.
 
-use rejoin::{Edit, Node, Version};
-use serde_json::{Value, json};
+use rejoin::automerge::Automerge;
+use rejoin::core::crdt::document;
+use rejoin::{Edit, Error, Node, Value, Version};
+use serde_json::json;
 
+use super::authors::Authors;
 use super::{Answer, Receipt, settle, target, value};
 use crate::arguments::Doc;
 use crate::failure::Failure;
@@ -10,6 +13,7 @@ use crate::failure::Failure;
 pub(super) async fn doc(
     node: &Node,
     command: &Doc,
+    input: Option<&str>,
     receipt: Receipt,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
@@ -18,30 +22,27 @@ pub(super) async fn doc(
     let document = space.document(path);
     let within = |path: &str| json!({ "path": path });
     let said = match command {
-        Doc::Get { path, at: None, .. } => {
-            let found = document.get::<Value>(path)?;
-            json!({ "path": path, "value": found.ok_or_else(|| missing(at, path))? })
-        }
-        Doc::Get { path, at: Some(word), .. } => {
-            let version: Version = word.parse().map_err(|_| {
-                Failure::usage(format!("`{word}` is no version of a document: `doc history` shows them"))
-            })?;
-            let then = rejoin::core::crdt::document::value(&document.at(&version)?, path);
-            let found = then.map_err(rejoin::Error::from)?.ok_or_else(|| missing(at, path))?;
-            json!({ "path": path, "value": rejoin::core::value::from_value::<Value>(found).map_err(other)? })
+        Doc::Get { path, at: word, .. } => {
+            let then = match word {
+                Some(word) => document.at(&version(word)?)?.into(),
+                None => document.load()?,
+            };
+            let found =
+                document::value(&then, path).map_err(Error::from)?.ok_or_else(|| missing(at, path))?;
+            json!({ "path": path, "value": as_json(&found) })
         }
         Doc::Set { path, value: word, .. } => {
-            let value = value(word);
+            let value = value(word)?;
             settle(document.put(path, &value), receipt, answer).await?;
             json!({ "path": path, "value": value })
         }
         Doc::Insert { path, index, value: word, .. } => {
-            let value = value(word);
+            let value = value(word)?;
             settle(document.insert(path, *index, &value), receipt, answer).await?;
             json!({ "path": path, "value": value })
         }
         Doc::Push { path, value: word, .. } => {
-            let value = value(word);
+            let value = value(word)?;
             settle(document.push(path, &value), receipt, answer).await?;
             json!({ "path": path, "value": value })
         }
@@ -49,23 +50,70 @@ pub(super) async fn doc(
             settle(document.splice(path, *at, *delete, text), receipt, answer).await?;
             json!({ "path": path, "value": document.text(path)? })
         }
-        Doc::Text { path, text, .. } => {
-            settle(document.update_text(path, text), receipt, answer).await?;
-            json!({ "path": path, "value": text })
+        Doc::Text { path, text, seed, .. } => {
+            let text = input.unwrap_or(text);
+            let is_shared = space.summary()?.replicas > 1 || !space.known_peers()?.is_empty();
+            if !seed && is_shared && document.text(path)?.is_none() {
+                answer.note(
+                    "if another device writes this new text too, it appears twice; --seed writes it once",
+                );
+            }
+            let write = if *seed { document.seed_text(path, text) } else { document.update_text(path, text) };
+            settle(write, receipt, answer).await?;
+            json!({ "path": path, "value": document.text(path)? })
         }
         Doc::Rm { path, .. } => {
+            if document::value(&*document.load()?, path).is_ok_and(|found| found.is_none()) {
+                answer.note(format!("there was nothing at `{path}` in {at}"));
+            }
             settle(document.remove(path), receipt, answer).await?;
             within(path)
         }
-        Doc::History { .. } => document.history()?.iter().map(edit).collect(),
+        Doc::History { .. } => {
+            let mut authors = Authors::of(&space);
+            document.history()?.iter().map(|it| authors.named(it.author, edit(it))).collect()
+        }
         Doc::Compact { .. } => json!({ "compacted": settle(document.compact(), receipt, answer).await? }),
     };
     answer.say(said);
     Ok(())
 }
 
-fn other(error: impl std::fmt::Display) -> Failure {
-    Failure::other(error.to_string())
+fn version(word: &str) -> Result<Version, Failure> {
+    word.parse().map_err(|_| {
+        Failure::usage(format!("`{word}` is no version of a document: `doc history` shows them"))
+    })
+}
+
+/// A part of a document as JSON. It may nest deeper than a stored value.
+pub(super) fn as_json(value: &Value) -> serde_json::Value {
+    serde_json::to_value(value).unwrap_or_else(|_| match value {
+        Value::Map(fields) => fields.iter().map(|(name, value)| (name.clone(), as_json(value))).collect(),
+        list => list.as_list().into_iter().flatten().map(as_json).collect(),
+    })
+}
+
+/// The path of a field or item.
+pub(super) fn child(path: &str, name: &str) -> String {
+    let name = name.replace('~', "~0").replace('/', "~1");
+    if path.is_empty() { name } else { format!("{path}/{name}") }
+}
+
+/// The paths of the strings that are editable texts. JSON does not tell them from plain strings.
+pub(super) fn texts(doc: &Automerge) -> Result<Vec<String>, Error> {
+    let (mut texts, mut open) = (Vec::new(), vec![(String::new(), document::value(doc, "")?.into())]);
+    while let Some((path, value)) = open.pop() {
+        match value {
+            Value::Map(fields) => open.extend(fields.into_iter().map(|(name, it)| (child(&path, &name), it))),
+            Value::List(items) => {
+                open.extend(items.into_iter().enumerate().map(|(at, it)| (format!("{path}/{at}"), it)))
+            }
+            Value::Text(_) if matches!(document::find_text(doc, &path), Ok(Some(_))) => texts.push(path),
+            _ => {}
+        }
+    }
+    texts.sort();
+    Ok(texts)
 }
 
 fn missing(document: &str, path: &str) -> Failure {
@@ -74,7 +122,7 @@ fn missing(document: &str, path: &str) -> Failure {
     ))
 }
 
-fn edit(edit: &Edit) -> Value {
+fn edit(edit: &Edit) -> serde_json::Value {
     json!({
         "version": edit.version.to_string(), "author": edit.author.map(|author| author.to_string()),
         "time": edit.seconds * 1000, "operations": edit.operations, "message": edit.message,

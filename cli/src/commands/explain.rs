@@ -1,12 +1,11 @@
 //! Why something is as it is, who lacks it, and what to do about that.
 
 use rejoin::core::row::Kind;
-use rejoin::{
-    Author, Difference, Ended, Explained, Node, PeerId, Space, Standing, Token, Value as Data, Why, Wrote,
-};
+use rejoin::{Author, Difference, Ended, Explained, Node, PeerId, Space, Standing, Token, Why, Wrote};
 use serde_json::{Value, json};
 
-use super::{Answer, target, value};
+use super::authors::{member_at, with_member};
+use super::{Answer, data, target, value};
 use crate::arguments::Explain;
 use crate::failure::Failure;
 
@@ -19,12 +18,11 @@ pub(super) fn explain(node: &Node, asked: &Explain, answer: &mut Answer<'_>) -> 
     let (key, limit) = (key.as_deref(), (*limit).max(1));
     let (space, path) = target(node, at)?;
     let peer = peer.as_ref().map(|word| named(node, word)).transpose()?;
-    let mut found = space.explain(path, key.map(Data::from).as_ref(), limit)?;
+    let mut found =
+        space.explain(path, key.map(|word| data::named(&space, path, word)).transpose()?.as_ref(), limit)?;
     // A word may be a number: the keys of maps are text, the elements of sets are what they look like.
     if let Some(key) = key.filter(|_| found.is_empty()) {
-        let key: Data =
-            serde_json::from_value(value(key)).map_err(|error| Failure::usage(error.to_string()))?;
-        found = space.explain(path, Some(&key), limit)?;
+        found = space.explain(path, Some(&value(key).unwrap_or_else(|_| key.into())), limit)?;
     }
     if found.is_empty() {
         let what = key.map_or_else(|| at.clone(), |key| format!("{at} {key}"));
@@ -49,9 +47,9 @@ fn row(space: &Space, kind: Kind, why: &Why, peer: Option<&PeerId>) -> Value {
     let Why { key, part, live, gone } = why;
     // Elsewhere all that is live counts.
     let one_shows = [Kind::LWW_MAP, Kind::LWW_REGISTER, Kind::LIST, Kind::QUEUE].contains(&kind);
-    let live = live.iter().enumerate().map(|(place, wrote)| {
+    let live = live.iter().map(|wrote| {
         let mut said = write(wrote);
-        said["shows"] = (place == 0 || !one_shows).into();
+        said["shows"] = (wrote.value == live[0].value || !one_shows).into();
         said["elsewhere"] = space.is_elsewhere(&wrote.dot).into();
         said["peers"] = standings(space, wrote, peer);
         said
@@ -84,6 +82,9 @@ fn standings(space: &Space, wrote: &Wrote, only: Option<&PeerId>) -> Value {
     let mut all = space.standings(wrote.dot);
     all.retain(|(peer, _)| only.is_none_or(|only| only == peer));
     if let Some(peer) = only.filter(|_| all.is_empty()) {
+        if member_at(space, peer).is_some_and(|(_, is_removed)| is_removed) {
+            return json!([stands(space, peer, &Standing::Apart { why: None })]);
+        }
         let mends = "run `rejoin serve` here and there";
         let why = "it was not met since this node was started";
         return json!([{ "peer": peer.to_string(), "state": "unknown", "since": null, "why": why, "do": mends }]);
@@ -96,6 +97,9 @@ fn stands(space: &Space, peer: &PeerId, standing: &Standing) -> Value {
     let name = space.name();
     let (state, why, mends) = match standing {
         Standing::Holds => ("holds", None, None),
+        _ if member_at(space, peer).is_some_and(|(_, is_removed)| is_removed) => {
+            ("removed", Some("it was removed from the space".into()), None)
+        }
         Standing::Shows => ("shows", Some("it keeps nothing when it ends".to_owned()), None),
         Standing::Unsaved => {
             let mends = "wait; `rejoin doctor` says what is wrong if it lasts";
@@ -120,7 +124,9 @@ fn stands(space: &Space, peer: &PeerId, standing: &Standing) -> Value {
         }
     };
     let since = if let Standing::Away { since } = standing { *since } else { None };
-    json!({ "peer": peer.to_string(), "state": state, "since": since, "why": why, "do": mends })
+    let described =
+        json!({ "peer": peer.to_string(), "state": state, "since": since, "why": why, "do": mends });
+    with_member(space, peer, described)
 }
 
 /// What a peer lacks and what it has that is not here, for each space in which it was met.
@@ -180,7 +186,7 @@ pub(super) fn record(node: &Node, space: &str, answer: &mut Answer<'_>) -> Resul
     Ok(())
 }
 
-/// A peer by its id, by how that begins or ends, or as `peers` shortens it.
+/// A peer by its name or key as a member, by its id, by how that begins or ends, or as `peers` shortens it.
 fn named(node: &Node, word: &str) -> Result<PeerId, Failure> {
     if let Ok(peer) = word.parse() {
         return Ok(peer);
@@ -193,8 +199,12 @@ fn named(node: &Node, word: &str) -> Result<PeerId, Failure> {
     met.dedup();
     let (begin, end) = word.split_once("..").unwrap_or(("", word));
     let is_meant = |peer: &&PeerId| {
-        let id = peer.to_string();
-        word.len() >= NAMED_BY && ((id.starts_with(begin) && id.ends_with(end)) || id.starts_with(word))
+        let (id, spaces) = (peer.to_string(), node.spaces());
+        let starts = |id: &str| word.len() >= NAMED_BY && id.starts_with(word);
+        let mut members = spaces.iter().filter_map(|space| member_at(space, peer));
+        members.any(|(member, _)| member.name == word || starts(&member.device.to_string()))
+            || starts(&id)
+            || (word.len() >= NAMED_BY && id.starts_with(begin) && id.ends_with(end))
     };
     match met.iter().filter(is_meant).collect::<Vec<_>>()[..] {
         [peer] => Ok(*peer),

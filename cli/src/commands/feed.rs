@@ -2,23 +2,17 @@
 
 use std::time::Duration;
 
-use rejoin::{Changed, Cursor, Node, Scope, Shown, Step};
+use rejoin::{Changed, Cursor, Error, Node, Scope, Shown, Step};
 use serde_json::{Value, json};
+use tokio::task::block_in_place;
 
 use super::Answer;
+use super::authors::Authors;
+use crate::arguments::{Feed, When};
 use crate::failure::Failure;
 
-/// What is asked of a feed.
-pub(super) struct Asked<'a> {
-    pub(super) target: &'a str,
-    pub(super) since: Option<Cursor>,
-    pub(super) keep: Option<u64>,
-    pub(super) days: Option<u32>,
-    pub(super) off: bool,
-}
-
-pub(super) async fn feed(node: &Node, asked: Asked<'_>, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    let (name, prefix) = asked.target.split_once('/').unwrap_or((asked.target, ""));
+pub(super) async fn feed(node: &Node, asked: &Feed, answer: &mut Answer<'_>) -> Result<(), Failure> {
+    let (name, prefix) = asked.target.split_once('/').unwrap_or((&asked.target, ""));
     let space = super::space(node, name)?;
     if asked.off {
         space.drop_feed().await?;
@@ -32,44 +26,57 @@ pub(super) async fn feed(node: &Node, asked: Asked<'_>, answer: &mut Answer<'_>)
         space.keep_feed(bytes, age).await?;
     }
     let scope = if prefix.is_empty() { Scope::Space } else { Scope::Under(prefix.to_owned()) };
-    let mut feed = space.feed(scope, asked.since).await?;
-    let mut said = false;
-    while let Some(step) = feed.ready()? {
-        said = true;
-        match step {
-            Step::Changes(page) => page_of(answer, false, &page.changes, page.cursor),
-            Step::Anew(anew) => {
-                let cursor = anew.cursor;
-                anew.visit(&mut |rows: &[Changed]| -> Result<(), Failure> {
-                    page_of(answer, true, rows, cursor);
-                    Ok(())
-                })?;
+    let feed = match asked.since {
+        None => space.feed(scope, None).await?,
+        Some(When::Mark(cursor)) => space.feed(scope, Some(cursor)).await?,
+        Some(When::Time(time)) => {
+            let (feed, is_complete) = space.feed_since(scope, time).await?;
+            if !is_complete {
+                answer
+                    .note("this device's history may not reach back that far; --days keeps more from now on");
             }
+            feed
+        }
+    };
+    Ok(block_in_place(|| pages(feed, Authors::of(&space), answer))
+        .or_else(|error| error.map_or(Ok(()), Err))?)
+}
+
+/// Ends early with `Err(None)` when the reader has gone.
+fn pages(
+    mut feed: rejoin::Feed,
+    mut authors: Authors<'_>,
+    answer: &mut Answer<'_>,
+) -> Result<(), Option<Error>> {
+    let mut page = |is_start: bool, changes: &[Changed], cursor: Cursor| {
+        let changes: Vec<Value> = changes.iter().map(|it| change(it, &mut authors)).collect();
+        answer.say(json!({ "anew": is_start, "changes": changes, "cursor": cursor.to_string() }));
+        if answer.is_heard() { Ok(()) } else { Err(None) }
+    };
+    let mut is_empty = true;
+    while let Some(step) = feed.ready()? {
+        is_empty = false;
+        match step {
+            Step::Changes(next) => page(false, &next.changes, next.cursor)?,
+            Step::Anew(start) => start.visit(&mut |rows| page(true, rows, start.cursor))?,
             _ => {}
         }
-        if !answer.is_heard() {
-            return Ok(());
-        }
     }
-    // Nothing is news too, and the next call needs a place.
-    if let Some(cursor) = feed.cursor().filter(|_| !said) {
-        page_of(answer, false, &[], cursor);
-    }
-    Ok(())
+    // The next call needs a cursor, also when nothing has changed.
+    feed.cursor().filter(|_| is_empty).map_or(Ok(()), |cursor| page(false, &[], cursor))
 }
 
-fn page_of(answer: &mut Answer<'_>, anew: bool, changes: &[Changed], cursor: Cursor) {
-    let changes: Vec<Value> = changes.iter().map(change).collect();
-    answer.say(json!({ "anew": anew, "changes": changes, "cursor": cursor.to_string() }));
-}
-
-fn change(change: &Changed) -> Value {
+fn change(change: &Changed, authors: &mut Authors<'_>) -> Value {
     let origin =
         change.origin.map(|origin| json!({ "author": origin.author.to_string(), "local": origin.local }));
-    json!({
+    let author =
+        change.origin.map(|origin| origin.author).or(change.after.as_ref().map(|after| after.author));
+    let row = json!({
         "path": change.path, "kind": change.kind.to_string(), "key": change.key, "commit": change.commit, "origin": origin,
         "before": change.before.as_ref().map(shown), "after": change.after.as_ref().map(shown),
-    })
+        "author": author.map(|author| author.to_string()), "time": change.time,
+    });
+    authors.named(author, row)
 }
 
 fn shown(shown: &Shown) -> Value {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rejoin::{Grant, Member, Node, Role, Space};
+use rejoin::{Grant, Invitation, Member, Node, Role, Space, Ticket};
 use serde_json::json;
 
 use super::{Answer, Receipt, settle};
@@ -37,14 +37,15 @@ pub(super) async fn ticket(
 }
 
 pub(super) fn list(node: &Node, space: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    let members = closed(node, space)?.members().get()?;
+    let space = closed(node, space)?;
+    let (members, usage) = (space.members().get()?, tokio::task::block_in_place(|| space.usage())?);
     let name =
         |device| members.iter().find(|member| member.device == device).map(|member| member.name.clone());
     let describe = |member: &Member| {
         let by = member.by.map(|by| name(by).unwrap_or_else(|| by.to_string()));
         json!({
             "name": member.name, "role": member.role.to_string(), "device": member.device.to_string(), "by": by,
-            "quota": member.quota,
+            "quota": member.quota, "used": usage.get(&member.device).unwrap_or(&0),
         })
     };
     answer.say(members.iter().map(describe).collect());
@@ -65,35 +66,53 @@ pub(super) async fn quota(
     Ok(())
 }
 
-pub(super) async fn revoke(
+pub(super) async fn rename(
     node: &Node,
     space: &str,
-    member: &str,
-    answer: &mut Answer<'_>,
-) -> Result<(), Failure> {
-    let space = closed(node, space)?;
-    let one = one_of(space.members().get()?, member)?;
-    space.remove_member(&one.device).await?;
-    answer.say(json!({ "removed": one.name, "device": one.device.to_string() }));
-    Ok(())
-}
-
-pub(super) async fn adopt(
-    node: &Node,
-    space: &str,
-    member: &str,
+    (member, name): (&str, &str),
     receipt: Receipt,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
     let space = closed(node, space)?;
-    let one = one_of(space.former_members(), member)?;
-    let adopted = settle(space.adopt(&one.device), receipt, answer).await?;
-    answer.say(json!({ "adopted": adopted, "from": one.name, "device": one.device.to_string() }));
+    let one = one_of(space.members().get()?, member)?;
+    settle(space.rename_member(&one.device, name), receipt, answer).await?;
+    answer.say(json!({ "name": name, "device": one.device.to_string() }));
+    Ok(())
+}
+
+/// Lists the open invitations, after cancelling one if asked.
+pub(super) async fn invitations(
+    node: &Node,
+    space: &str,
+    cancel: Option<&str>,
+    answer: &mut Answer<'_>,
+) -> Result<(), Failure> {
+    let space = closed(node, space)?;
+    if let Some(word) = cancel {
+        let id = word.parse::<Ticket>().ok().and_then(|ticket| ticket.invitation());
+        let is_meant =
+            |it: &Invitation| Some(it.id) == id || (word.len() >= 8 && it.id.to_string().starts_with(word));
+        let unknown = || {
+            Failure::usage(
+                "that is no open invitation: give its ticket, or eight characters of its id".into(),
+            )
+        };
+        space
+            .cancel_invitation(&space.invitations().into_iter().find(is_meant).ok_or_else(unknown)?.id)
+            .await?;
+    }
+    let (members, mut open) = (space.members().get()?, space.invitations());
+    open.sort_by_key(|it| it.until_ms);
+    let describe = |it: &Invitation| {
+        let by = members.iter().find(|member| member.device == it.by).map(|member| &member.name);
+        json!({ "id": it.id.to_string(), "role": it.role.to_string(), "by": by, "expires": it.until_ms })
+    };
+    answer.say(open.iter().map(describe).collect());
     Ok(())
 }
 
 /// The one that is meant by a name or the beginning of a key.
-fn one_of(members: Vec<Member>, named: &str) -> Result<Member, Failure> {
+pub(super) fn one_of(members: Vec<Member>, named: &str) -> Result<Member, Failure> {
     let is_meant =
         |of: &Member| of.name == named || (named.len() >= 8 && of.device.to_string().starts_with(named));
     let mut found: Vec<Member> = members.into_iter().filter(is_meant).collect();
@@ -110,7 +129,7 @@ fn one_of(members: Vec<Member>, named: &str) -> Result<Member, Failure> {
 }
 
 /// An open space has no members to speak of.
-fn closed(node: &Node, name: &str) -> Result<Space, Failure> {
+pub(super) fn closed(node: &Node, name: &str) -> Result<Space, Failure> {
     let space = super::space(node, name)?;
     if space.is_closed() { Ok(space) } else { Err(rejoin::Error::NotClosed(name.to_owned()).into()) }
 }

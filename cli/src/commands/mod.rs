@@ -1,16 +1,23 @@
 //! What each command does to a node. The answer is JSON values, whoever asked: [`crate::render`] turns them into words.
 
+mod answer;
+mod authors;
 pub(crate) mod backup;
+mod batch;
 mod bounded;
+mod copy;
 mod data;
 mod doctor;
 mod documents;
 mod explain;
+mod export;
 mod feed;
 mod import;
 mod members;
 mod query;
 mod queue;
+mod request;
+mod revoke;
 mod sequences;
 mod spaces;
 mod status;
@@ -18,154 +25,21 @@ mod status;
 mod tests;
 mod undo;
 
-use std::io::{IsTerminal, Read};
-use std::process::ExitCode;
 use std::time::Duration;
 
-use clap::Parser;
-use rejoin::{Commit, Error, Node, Quorum, Space};
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use rejoin::{Commit, Error, Node, Quorum, Space, Value};
+use serde_json::json;
+use tokio::task::block_in_place;
 
-use crate::arguments::{Arguments, Command, Queue, RequestArguments};
+use crate::arguments::{Command, Queue};
 use crate::failure::Failure;
+use crate::input::json::Raw;
+use crate::input::{self, Mistake, Place};
+pub(crate) use answer::{Answer, Joiner, Part, Progress, Said, Show, Unit};
+pub(crate) use request::Request;
 
 /// Whose disks a change is to be on, and how long that may take.
 pub(crate) type Receipt = Option<(Quorum, Duration)>;
-
-/// A command as it came, and what it was parsed to.
-pub(crate) struct Request {
-    /// The words of the command line, for the socket of a running node.
-    pub(crate) words: Vec<String>,
-    pub(crate) arguments: RequestArguments,
-    /// What an import or a batch works on.
-    pub(crate) input: Option<String>,
-}
-
-impl Request {
-    /// Reads what the command works on, here where its file is.
-    pub(crate) fn read(arguments: RequestArguments) -> Result<Self, Failure> {
-        // What of it has to be text was checked when it was parsed; a folder need not be, and means nothing over there.
-        let words = match &arguments.command {
-            Command::Backup { space, file } => {
-                let space = space.iter().cloned();
-                ["backup".into()].into_iter().chain(space).chain([backup::absolute(file)?]).collect()
-            }
-            Command::Restore { file, space, name } => {
-                let name = name.iter().flat_map(|name| ["--as".to_owned(), name.clone()]);
-                let words = ["restore".to_owned(), backup::absolute(file)?];
-                words.into_iter().chain(space.iter().cloned()).chain(name).collect()
-            }
-            Command::Salvage { file, alone, others } => {
-                let flags = [(alone, "--alone"), (others, "--others")].into_iter().filter(|(set, _)| **set);
-                let words = ["salvage".to_owned(), backup::absolute(file)?];
-                words.into_iter().chain(flags.map(|(_, flag)| flag.to_owned())).collect()
-            }
-            _ => std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect(),
-        };
-        let is_secret = matches!(arguments.command, Command::Protect { off: false });
-        if is_secret && std::io::stdin().is_terminal() {
-            let words = "typed here it would be shown: pipe the passphrase in, as in `pass show rejoin | rejoin protect`";
-            return Err(Failure::usage(words.into()));
-        }
-        let input = arguments.command.file().map(read_file).transpose()?;
-        Ok(Self { words, arguments, input })
-    }
-
-    /// A command that came through the socket.
-    pub(crate) fn parse(words: Vec<String>, input: Option<String>) -> Result<Self, Failure> {
-        let all = std::iter::once("rejoin").chain(words.iter().map(String::as_str));
-        let parsed = Arguments::try_parse_from(all)
-            .map_err(|error| Failure::usage(error.to_string().trim().to_owned()))?;
-        Ok(Self { words, arguments: parsed.request, input })
-    }
-}
-
-fn read_file(path: &str) -> Result<String, Failure> {
-    let mut text = String::new();
-    let read = match path {
-        "-" => std::io::stdin().read_to_string(&mut text).map(drop),
-        path => std::fs::read_to_string(path).map(|content| text = content),
-    };
-    read.map_err(|error| Failure::other(format!("cannot read {path}: {error}")))?;
-    Ok(text)
-}
-
-/// What a command says.
-#[derive(Clone, Debug)]
-pub(crate) enum Said {
-    /// A part of its answer.
-    Value(Value),
-    /// How far it has come; no part of the answer.
-    Progress(Progress),
-}
-
-/// How far a long command has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Progress {
-    pub(crate) unit: Unit,
-    pub(crate) done: u64,
-    /// Of how many, where that is known.
-    pub(crate) of: Option<u64>,
-    /// How many bytes the rows have that are done, where that is known.
-    pub(crate) bytes: Option<u64>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum Unit {
-    Rows,
-    Bytes,
-}
-
-/// Shows it to whoever asked; whether anybody still reads.
-pub(crate) type Show<'a> = dyn FnMut(Said) -> bool + Send + 'a;
-
-/// Where the values of an answer go.
-pub(crate) struct Answer<'a> {
-    show: &'a mut Show<'a>,
-    code: u8,
-    is_heard: bool,
-    /// The command has changed something, and would do so again.
-    has_written: bool,
-}
-
-impl<'a> Answer<'a> {
-    pub(crate) fn new(show: &'a mut Show<'a>) -> Self {
-        Self { show, code: 0, is_heard: true, has_written: false }
-    }
-
-    pub(crate) fn say(&mut self, value: Value) {
-        self.is_heard &= (self.show)(Said::Value(value));
-    }
-
-    pub(crate) fn progress(&mut self, now: Progress) {
-        self.is_heard &= (self.show)(Said::Progress(now));
-    }
-
-    /// Whether anybody still reads what is said.
-    pub(crate) fn is_heard(&self) -> bool {
-        self.is_heard
-    }
-
-    /// Something was changed: whatever happens from here on, the command is not to be done again by itself.
-    fn wrote(&mut self) {
-        self.has_written = true;
-    }
-
-    /// The command has answered, and its answer is bad news; of several the one with the highest code.
-    pub(crate) fn bad_news(&mut self, code: u8) {
-        self.code = self.code.max(code);
-    }
-
-    pub(crate) fn exit(&self) -> u8 {
-        self.code
-    }
-
-    pub(crate) fn code(&self) -> ExitCode {
-        ExitCode::from(self.code)
-    }
-}
 
 /// Does what a command asks.
 pub(crate) async fn run(node: &Node, request: &Request, answer: &mut Answer<'_>) -> Result<(), Failure> {
@@ -227,15 +101,14 @@ async fn perform(
     receipt: Receipt,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
-    let input = request.input.as_deref().unwrap_or_default();
     match &request.arguments.command {
-        Command::Init => spaces::init(node, answer),
+        Command::Init { .. } => spaces::init(node, answer),
         Command::New { name, closed } => spaces::new(node, name, *closed, answer).await?,
         Command::Join { ticket, name } => {
-            spaces::join(node, ticket, name.as_deref(), request.arguments.within, answer).await?;
+            spaces::join(node, &ticket.join(" "), name.as_deref(), request.arguments.within, answer).await?;
         }
         Command::Spaces => spaces::list(node, answer),
-        Command::Leave { space } => spaces::leave(node, space, answer).await?,
+        Command::Leave { space, tell } => spaces::leave(node, space, tell.as_ref(), answer).await?,
         Command::Forget { space, again, even_so } => {
             spaces::forget(node, space, again, *even_so, answer).await?;
         }
@@ -244,27 +117,25 @@ async fn perform(
         }
         Command::Members { space } => members::list(node, space, answer)?,
         Command::Quota { space, member, size } => members::quota(node, space, member, *size, answer).await?,
-        Command::Revoke { space, member } => members::revoke(node, space, member, answer).await?,
-        Command::Adopt { space, member } => members::adopt(node, space, member, receipt, answer).await?,
-        Command::Ls { space } => spaces::objects(node, space, answer)?,
-        Command::Import { target, .. } => import::import(node, target, input, receipt, answer).await?,
-        Command::Batch { space, once, .. } => {
-            import::batch(node, space, input, once.as_deref(), receipt, answer).await?;
+        Command::Rename { space, member, name } => {
+            members::rename(node, space, (member, name), receipt, answer).await?
         }
+        Command::Invitations { space, cancel } => {
+            members::invitations(node, space, cancel.as_deref(), answer).await?
+        }
+        Command::Revoke(asked) => revoke::revoke(node, asked, answer).await?,
+        Command::Adopt(asked) => revoke::adopt(node, asked, receipt, answer).await?,
+        Command::Ls { space } => spaces::objects(node, space, answer)?,
         // Printed below, as after any other command.
         Command::Token { .. } => {}
         Command::ForgetOnce { space, days } => spaces::forget_once(node, space, *days, answer).await?,
         Command::Here { space, set, clear } => status::here(node, space, set.as_deref(), *clear, answer)?,
         Command::Undo { space, keep } => undo::undo(node, space, *keep, receipt, answer).await?,
         Command::Redo { space } => undo::redo(node, space, receipt, answer).await?,
-        Command::Export { target } => data::export(node, target, answer)?,
         Command::Lost { space, forget } => data::lost(node, space, *forget, answer)?,
         Command::Watch { target } => data::watch(node, target, answer).await?,
         Command::Query(asked) => query::query(node, asked, answer).await?,
-        Command::Feed { target, since, keep, days, off } => {
-            let asked = feed::Asked { target, since: *since, keep: *keep, days: *days, off: *off };
-            feed::feed(node, asked, answer).await?;
-        }
+        Command::Feed(asked) => feed::feed(node, asked, answer).await?,
         Command::Sync { space, address } => status::sync(node, space, address, answer).await?,
         Command::Status => status::status(node, answer),
         Command::Doctor => doctor::doctor(node, answer).await,
@@ -277,24 +148,39 @@ async fn perform(
         }
         Command::Services { space, name } => status::services(node, space, name, answer)?,
         Command::Verify { what } => status::verify(node, what.as_deref(), answer).await?,
-        command @ (Command::Backup { .. } | Command::Restore { .. } | Command::Salvage { .. }) => {
-            backup::run(node, command, answer).await?;
-        }
         Command::Protect { .. } => spaces::protect(node, request.input.as_deref(), answer)?,
         Command::Serve(_) => return Err(Failure::other("a node runs on this data directory already".into())),
-        command => with_object(node, command, receipt, answer).await?,
+        _ => with_data(node, request, receipt, answer).await?,
     }
     Ok(())
 }
 
-/// What is about one object of a space, each type by its own words.
-async fn with_object(
+/// The commands for files, and those of each data type.
+async fn with_data(
     node: &Node,
-    command: &Command,
+    request: &Request,
     receipt: Receipt,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
-    match command {
+    let text = request.input.as_deref().unwrap_or_default();
+    match &request.arguments.command {
+        Command::Import(asked) => {
+            let file = match &request.file {
+                Some(file) => file,
+                None => &input::copied(text.as_bytes())?,
+            };
+            import::import(node, (asked, request.arguments.as_text), file, receipt, answer).await
+        }
+        Command::Export { target } => block_in_place(|| export::export(node, target, !request.json, answer)),
+        Command::Batch(asked) => batch::batch(node, asked, text, receipt, answer).await,
+        Command::Merge(asked) => copy::merge(node, asked, receipt, answer).await,
+        Command::Purge { space } => spaces::purge(node, space, answer).await,
+        Command::Backup(asked) => backup::backup(node, asked, !request.json, answer).await,
+        Command::Restore(asked) if asked.into_space => copy::restore(node, asked, answer).await,
+        Command::Restore(asked) => backup::restore(node, asked, !request.json, answer).await,
+        Command::Salvage { file, alone, others } => {
+            backup::salvage(node, file, rejoin::Salvage { alone: *alone, others: *others }, answer).await
+        }
         Command::Counter(command) => data::counter(node, command, receipt, answer).await,
         Command::Bounded(command) => bounded::bounded(node, command, receipt, answer).await,
         Command::Set(command) => data::set(node, command, receipt, answer).await,
@@ -302,7 +188,9 @@ async fn with_object(
         Command::List(command) => sequences::list(node, command, receipt, answer).await,
         Command::Log(command) => sequences::log(node, command, receipt, answer).await,
         Command::Queue(command) => queue::queue(node, command, receipt, answer).await,
-        Command::Doc(command) => documents::doc(node, command, receipt, answer).await,
+        Command::Doc(command) => {
+            documents::doc(node, command, request.input.as_deref(), receipt, answer).await
+        }
         Command::Register(command) => data::register(node, command, receipt, answer).await,
         _ => Err(Failure::usage("this needs no node: run it without one".into())),
     }
@@ -314,6 +202,12 @@ fn target<'a>(node: &Node, target: &'a str) -> Result<(Space, &'a str), Failure>
         Failure::usage(format!("`{target}` lacks a path: write SPACE/PATH, such as {target}/tasks"))
     })?;
     Ok((self::space(node, space)?, path))
+}
+
+/// Takes `SPACE` or `SPACE/PATH` apart.
+fn space_or_object<'a>(node: &Node, target: &'a str) -> Result<(Space, Option<&'a str>), Failure> {
+    let (name, path) = target.split_once('/').map_or((target, None), |(name, path)| (name, Some(path)));
+    Ok((space(node, name)?, path))
 }
 
 /// A space by its name. Where there is none, one that cannot be used may be the one that was meant: its name lies in it.
@@ -348,12 +242,22 @@ async fn settle<T: Send + 'static>(
     })
 }
 
-/// JSON, or a bare word as a string. So is a whole number that is too large to be kept as one.
-fn value(word: &str) -> Value {
-    let is_whole = word.trim_start_matches('-').bytes().all(|byte| byte.is_ascii_digit());
-    match serde_json::from_str(word) {
-        Ok(Value::Number(number)) if is_whole && !number.is_i64() => Value::String(word.to_owned()),
-        Ok(value) => value,
-        Err(_) => Value::String(word.to_owned()),
-    }
+/// Waits until everything in a space is where the receipt asks. For commands with several transactions.
+async fn confirm_all(space: &Space, receipt: Receipt) -> Result<(), Error> {
+    let Some((quorum, within)) = receipt else { return Ok(()) };
+    space.confirmed_by(&space.token()?, quorum, within).await
+}
+
+/// JSON, or a bare word as text. A whole number that is too large to be stored is such a word.
+fn value(word: &str) -> Result<Value, Failure> {
+    Raw { text: word.into(), place: Place::START }.parse().or_else(|Mistake(why)| {
+        let is_fraction = word.contains('.') && serde_json::from_str::<f64>(word).is_ok();
+        if is_fraction || word.trim_start().starts_with(['{', '[', '"']) {
+            let why = why.strip_prefix("line 1 ").unwrap_or(&why);
+            return Err(Failure::usage(format!(
+                "the value is refused at {why}; correct the JSON, or pass --text to take it as text"
+            )));
+        }
+        Ok(word.into())
+    })
 }

@@ -1,10 +1,13 @@
 //! Work queues.
 
+use std::ops::ControlFlow;
 use std::time::{Duration, UNIX_EPOCH};
 
-use rejoin::{Claimed, Job, JobId, Node, Stage, Terms};
-use serde_json::{Value, json};
+use rejoin::core::crdt::{Job, QueueView};
+use rejoin::{Claimed, JobId, Node, Stage, Terms, Value};
+use serde_json::json;
 
+use super::authors::Authors;
 use super::{Answer, Receipt, settle, target, value};
 use crate::arguments::Queue;
 use crate::failure::Failure;
@@ -27,12 +30,21 @@ pub(super) async fn queue(
                 delay: Duration::from_secs(*delay),
                 time_to_live: ttl.map(Duration::from_secs),
             };
-            let value = value(word);
+            let value = value(word)?;
             let id = settle(queue.push_with(value.clone(), terms), receipt, answer).await?;
             json!({ "id": id.to_string(), "value": value })
         }
-        Queue::Ls { dead: false, .. } => queue.jobs()?.iter().map(job).collect(),
-        Queue::Ls { dead: true, .. } => queue.dead_letters()?.iter().map(job).collect(),
+        Queue::Ls { dead, .. } => {
+            let (snapshot, mut authors) = (space.snapshot()?, Authors::of(&space));
+            return answer.rows(|rows| {
+                Ok(QueueView::at(path)?.visit(&snapshot.rows(), |it| {
+                    match *dead && it.stage != Stage::Dead {
+                        true => ControlFlow::Continue(()),
+                        false => rows.push(&authors.named(Some(it.author), job(&it))),
+                    }
+                })?)
+            });
+        }
         Queue::Take { lease, .. } => {
             let taken = queue.take(Duration::from_secs(*lease)).await?;
             answer.wrote();
@@ -65,7 +77,7 @@ pub(super) async fn queue(
 }
 
 /// A job with a word for where it stands.
-pub(super) fn job(job: &Job<Value>) -> Value {
+pub(super) fn job(job: &Job) -> serde_json::Value {
     let until = match job.stage {
         Stage::Open(until) if until > now() => Some(until),
         _ => None,
@@ -78,7 +90,7 @@ pub(super) fn job(job: &Job<Value>) -> Value {
     };
     json!({
         "id": job.id.to_string(), "value": job.value, "stage": stage, "until": until, "tries": job.tries,
-        "trouble": job.trouble, "worker": job.worker.map(|worker| worker.to_string()),
+        "trouble": job.trouble, "worker": job.claim().and(job.since).map(|(_, worker)| worker.to_string()),
         "author": job.author.to_string(), "time": job.time.millis(),
     })
 }

@@ -1,9 +1,13 @@
 //! Lists and logs.
 
-use rejoin::core::crdt::{ItemId, Place};
-use rejoin::{Line, Node};
-use serde_json::{Value, json};
+use std::ops::ControlFlow;
 
+use rejoin::core::crdt::{ItemId, LogEntry, LogView, Place};
+use rejoin::{Node, Space, Value};
+use serde_json::json;
+
+use super::answer::Rows;
+use super::authors::Authors;
 use super::{Answer, Receipt, settle, target, value};
 use crate::arguments::{List, Log};
 use crate::failure::Failure;
@@ -32,15 +36,15 @@ pub(super) async fn list(
     let shown = |id: ItemId, value: &Value| json!({ "id": id.to_string(), "value": value });
     let said = match command {
         List::Push { value: word, .. } => {
-            let value = value(word);
+            let value = value(word)?;
             shown(settle(list.push(value.clone()), receipt, answer).await?, &value)
         }
         List::Insert { index, value: word, .. } => {
-            let value = value(word);
+            let value = value(word)?;
             shown(settle(list.insert(*index, value.clone()), receipt, answer).await?, &value)
         }
         List::Set { item: word, value: new, .. } => {
-            let ((id, _), value) = (item(word)?, value(new));
+            let ((id, _), value) = (item(word)?, value(new)?);
             settle(list.set(id, value.clone()), receipt, answer).await?;
             shown(id, &value)
         }
@@ -54,7 +58,12 @@ pub(super) async fn list(
             settle(list.remove(id), receipt, answer).await?;
             shown(id, &value)
         }
-        List::Ls { .. } => list.items()?.iter().map(|(id, value)| shown(*id, value)).collect(),
+        List::Ls { .. } => {
+            return answer.rows(|rows| {
+                list.items()
+                    .map(|items| _ = items.iter().try_for_each(|(id, value)| rows.push(&shown(*id, value))))
+            });
+        }
     };
     answer.say(said);
     Ok(())
@@ -72,16 +81,15 @@ pub(super) async fn log(
     let log = space.log::<Value>(path);
     let said = match command {
         Log::Append { value: word, .. } => {
-            let place = settle(log.append(value(word)), receipt, answer).await?;
+            let place = settle(log.append(value(word)?), receipt, answer).await?;
             json!({ "place": place.to_string() })
         }
-        Log::Ls { from: Some(from), last, .. } => {
-            let from: Place = from.parse().map_err(|_| {
-                Failure::usage(format!("`{from}` is no place in a log: `log ls --json` shows them"))
-            })?;
-            log.range(&from, last.unwrap_or(usize::MAX))?.iter().map(line).collect()
+        Log::Ls { from, last, .. } => {
+            let wrong =
+                |from| Failure::usage(format!("`{from}` is no place in a log: `log ls --json` shows them"));
+            let from = from.as_ref().map(|from| from.parse().map_err(|_| wrong(from))).transpose()?;
+            return answer.rows(|rows| entries(&space, path, from, *last, rows));
         }
-        Log::Ls { from: None, last, .. } => log.tail(last.unwrap_or(usize::MAX))?.iter().map(line).collect(),
         Log::Trim { keep, .. } => {
             let kept = log.tail(*keep)?;
             let trim = log.trim(kept.first().map_or(&Place::END, |first| &first.place));
@@ -96,7 +104,32 @@ pub(super) async fn log(
     Ok(())
 }
 
-pub(super) fn line(line: &Line<Value>) -> Value {
+/// Lists `most` entries: the first ones from a place on, or the last ones.
+fn entries(
+    space: &Space,
+    path: &str,
+    mut from: Option<Place>,
+    most: Option<usize>,
+    rows: &mut Rows<'_, '_>,
+) -> rejoin::Result<()> {
+    let (log, snapshot, mut authors) = (LogView::at(path)?, space.snapshot()?, Authors::of(space));
+    let goes_on = |left: &mut std::ops::Range<usize>| {
+        left.next().map_or(ControlFlow::Break(()), |_| ControlFlow::Continue(()))
+    };
+    if let (None, Some(most)) = (from, most) {
+        let mut left = 0..most;
+        log.visit_back(&snapshot.rows(), None, |entry| {
+            goes_on(&mut left).map_continue(|()| from = Some(entry.place))
+        })?;
+    }
+    let mut left = 0..most.unwrap_or(usize::MAX);
+    Ok(log.visit(&snapshot.rows(), from.as_ref(), |entry| {
+        goes_on(&mut left)?;
+        rows.push(&authors.named(Some(entry.author), line(&entry)))
+    })?)
+}
+
+pub(super) fn line(line: &LogEntry) -> serde_json::Value {
     json!({
         "place": line.place.to_string(), "author": line.author.to_string(), "time": line.time.millis(),
         "value": line.value,

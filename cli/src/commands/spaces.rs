@@ -2,7 +2,8 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use rejoin::{Node, Space};
+use rejoin::core::row::Kind;
+use rejoin::{Multiaddr, Node, Space};
 use serde_json::json;
 
 use super::Answer;
@@ -56,9 +57,40 @@ pub(super) async fn join(
     Ok(())
 }
 
-pub(super) async fn leave(node: &Node, space: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    let space = node.leave(&super::space(node, space)?).await?;
+pub(super) async fn leave(
+    node: &Node,
+    space: &str,
+    tell: Option<&Multiaddr>,
+    answer: &mut Answer<'_>,
+) -> Result<(), Failure> {
+    let mut space = super::space(node, space)?;
+    if let Some(address) = tell {
+        space = node.resign(&space, address).await?;
+    }
+    let space = node.leave(&space).await?;
+    if is_listed(node, &space)? {
+        answer.note(super::revoke::still_listed(&space));
+    }
     answer.say(json!({ "name": space.name(), "id": space.id().to_string() }));
+    Ok(())
+}
+
+/// Whether the other members of a closed space may still list this device. They always list the owner.
+fn is_listed(node: &Node, space: &Space) -> Result<bool, Failure> {
+    let all = [space.members().get()?, space.former_members()].concat();
+    Ok(!space.was_removed() && all.iter().any(|member| member.device == node.device() && member.by.is_some()))
+}
+
+pub(super) async fn purge(node: &Node, space: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {
+    let space = node.purge(&super::space(node, space)?).await?;
+    let name = space.name();
+    if space.snapshot()?.objects()?.iter().any(|(_, kind)| *kind == Kind::DOCUMENT) {
+        answer.note("documents keep their history, with deleted text");
+    }
+    if !space.lost()?.is_empty() {
+        answer.note(format!("the writes that `rejoin lost {name}` lists are still stored"));
+    }
+    answer.say(json!({ "name": name, "id": space.id().to_string() }));
     Ok(())
 }
 
@@ -76,7 +108,11 @@ pub(super) async fn forget(
         return Err(Failure::usage(words));
     }
     let (name, id) = (space.name().to_owned(), space.id().to_string());
+    let is_listed = is_listed(node, &space)?;
     node.forget(&space, even_so).await?;
+    if is_listed {
+        answer.note("the other members still list this device: ask an admin to revoke it");
+    }
     answer.say(json!({ "name": name, "id": id }));
     Ok(())
 }

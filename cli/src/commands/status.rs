@@ -7,9 +7,10 @@ use rejoin::{Error, Multiaddr, Node, Peer, PeerId, Service, Space, Status};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
+use super::authors::with_member;
 use super::backup::with_progress;
 use super::{Answer, Progress, Receipt, Unit, settle};
-use crate::failure::Failure;
+use crate::failure::{DAMAGED, Failure};
 
 /// Between two looks at how far a sync has come.
 const LOOK: Duration = Duration::from_millis(200);
@@ -20,7 +21,7 @@ pub(super) fn status(node: &Node, answer: &mut Answer<'_>) {
         node.unusable().into_iter().map(|(id, why)| without(id, why.to_string())).collect();
     let mut spaces = Vec::new();
     for here in node.spaces() {
-        match space(&here) {
+        match space(node, &here) {
             Ok(described) => spaces.push(described),
             // Its store has failed since it was opened.
             Err(error) => unusable.push(without(here.id(), format!("{}: {error}", here.name()))),
@@ -34,11 +35,11 @@ pub(super) fn status(node: &Node, answer: &mut Answer<'_>) {
     }));
 }
 
-fn space(space: &Space) -> Result<Value, Error> {
+fn space(node: &Node, space: &Space) -> Result<Value, Error> {
     let status = space.status()?;
     let Status { space: id, root, rows, staged, replicas, unsynced, unsynced_since, .. } = status;
     let Status { stats, gossip_in, bytes_in, bytes_out, peers, .. } = status;
-    Ok(json!({
+    let mut described = json!({
         "name": space.name(),
         "id": id.to_string(),
         "left": space.is_left()?,
@@ -60,8 +61,18 @@ fn space(space: &Space) -> Result<Value, Error> {
         "bulk_started": stats.bulk_started,
         "bulk_committed": stats.bulk_committed,
         "forks": stats.forks,
-        "peers": peers.iter().map(peer).collect::<Vec<_>>(),
-    }))
+        "peers": peers.iter().map(|it| peer(space, it)).collect::<Vec<_>>(),
+    });
+    if space.is_closed() {
+        described["resigned"] = (has_resigned(node, space) && !space.was_removed()).into();
+        described["over_quota"] = space.over_quota()?.into();
+    }
+    Ok(described)
+}
+
+/// Whether this device's own records say that it is no member any more.
+fn has_resigned(node: &Node, space: &Space) -> bool {
+    space.former_members().iter().any(|member| member.device == node.device())
 }
 
 /// Who is here; with what to say of this device first.
@@ -72,9 +83,9 @@ pub(super) fn here(
     clear: bool,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
-    let presence = super::space(node, name)?.presence::<Value>();
+    let presence = super::space(node, name)?.presence::<rejoin::Value>();
     if let Some(word) = set {
-        presence.set(&super::value(word))?;
+        presence.set(&super::value(word)?)?;
     }
     if clear {
         presence.clear()?;
@@ -87,8 +98,8 @@ pub(super) fn here(
     Ok(())
 }
 
-fn peer(peer: &Peer) -> Value {
-    json!({
+fn peer(space: &Space, peer: &Peer) -> Value {
+    let described = json!({
         "peer": peer.peer.to_string(),
         "addr": peer.address.as_ref().map(ToString::to_string),
         "connected": peer.online,
@@ -101,14 +112,16 @@ fn peer(peer: &Peer) -> Value {
         "behind": peer.behind,
         "delay": peer.delay.map(|delay| json!({ "until": delay.until, "why": delay.why.to_string() })),
         "parted": peer.parted,
-    })
+    });
+    with_member(space, &peer.peer, described)
 }
 
 pub(super) fn peers(node: &Node, answer: &mut Answer<'_>) {
     let mut all = Vec::new();
     for space in node.spaces() {
         // One whose store has failed has none any more; `status` says why.
-        for mut described in space.status().iter().flat_map(|status| &status.peers).map(peer) {
+        for mut described in space.status().iter().flat_map(|status| &status.peers).map(|it| peer(&space, it))
+        {
             described["space"] = space.name().into();
             all.push(described);
         }
@@ -161,6 +174,9 @@ pub(super) async fn sync(
             }
         }
     };
+    if let Some(words) = super::doctor::lost_tries(&space) {
+        answer.note(format!("{words}; `rejoin lost {}` lists them", space.name()));
+    }
     answer.say(json!({
         "bytes": report.bytes,
         "round_trips": report.round_trips,
@@ -174,6 +190,10 @@ pub(super) async fn sync(
 
 pub(super) async fn verify(node: &Node, space: Option<&str>, answer: &mut Answer<'_>) -> Result<(), Failure> {
     let mut found = Vec::new();
+    if !node.is_key_intact() {
+        answer.note(super::doctor::KEY_CHANGED.join("; "));
+        answer.bad_news(DAMAGED);
+    }
     let spaces = match space {
         Some(space) => vec![super::space(node, space)?],
         None => {

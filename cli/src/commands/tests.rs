@@ -10,6 +10,8 @@ use rejoin::core::SpaceId;
 use rejoin::core::store::StoreError;
 use rejoin::net::replica::journal::Journal;
 
+use serde_json::Value;
+
 use super::*;
 
 /// What a command answers, and how it ends.

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::look::{Look, Tone};
-use super::status::{short, since};
+use super::status::{short, since, when};
 use super::{count, data, items, plain};
 
 /// Values longer than this are cut: they are there to be recognised.
@@ -55,7 +55,7 @@ fn of_row(row: &Value, look: Look) -> Vec<String> {
     lines.extend(gone.iter().map(|write| {
         let how = if write["replaced"] == true { "written over" } else { "removed" };
         let end = match (&write["ended_by"], write["ended_at"].as_u64()) {
-            (author, Some(at)) => format!("{} {} ago", who(author, look), since(at)),
+            (author, Some(at)) => format!("{} {}", who(author, look), when(at)),
             _ => "somebody: a sync brought that, which does not say by whom".into(),
         };
         format!("was {}, written {}; {how} by {end}", shown(&write["value"], look), by(write, look))
@@ -145,7 +145,7 @@ fn of_space(space: &Value, look: Look) -> String {
 /// By whom and when something was written.
 fn by(write: &Value, look: Look) -> String {
     let until = write["until"].as_u64().map_or("", |_| ", for a time only");
-    let time = write["time"].as_u64().map_or_else(String::new, |at| format!(" {} ago", since(at)));
+    let time = write["time"].as_u64().map_or_else(String::new, |at| format!(" {}", when(at)));
     format!("by {}{time}{until}", who(&write["by"], look))
 }
 

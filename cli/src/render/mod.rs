@@ -3,16 +3,17 @@
 mod code;
 mod explain;
 mod look;
+mod printer;
 mod progress;
 mod status;
 mod table;
 
-use std::io::{self, Write};
-
+use indicatif::DecimalBytes;
 use serde_json::Value;
 
 pub(crate) use look::Look;
-pub(crate) use progress::Line;
+pub(crate) use printer::Printer;
+pub(crate) use status::span;
 
 use look::Tone;
 
@@ -41,6 +42,11 @@ pub(crate) enum Render {
     Peers,
     /// One line per check: fine, or what is wrong and what mends it.
     Doctor,
+    Imported,
+    /// What a merge or a restore did to each object.
+    Copied {
+        is_preview: bool,
+    },
     /// What was saved.
     Saved,
     /// What has changed, and where to go on.
@@ -57,15 +63,49 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
     match command {
         Command::Ticket { qr: true, .. } => Render::Code,
         Command::New { .. } | Command::Ticket { .. } => Render::Field("ticket"),
-        Command::Init => Render::Field("id"),
+        Command::Init { .. } => Render::Field("id"),
         Command::Protect { .. } => Render::Field("protected"),
         Command::Join { .. } | Command::Leave { .. } | Command::Forget { .. } => Render::Field("name"),
-        Command::Members { .. } => Render::Table(&["name", "role", "quota", "device", "by"]),
+        Command::Rename { .. } | Command::Purge { .. } => Render::Field("name"),
+        Command::Members { .. } => Render::Table(&["name", "role", "quota", "device", "by", "used"]),
+        Command::Invitations { .. } => Render::Table(&["id", "role", "expires", "by"]),
         Command::Quota { .. } => Render::Field("quota"),
         Command::Revoke { .. } => Render::Field("removed"),
+        Command::Adopt(asked) if asked.preview => Render::Table(&["action", "path", "key"]),
         Command::Adopt { .. } => Render::Field("adopted"),
         Command::Spaces => Render::Table(&["name", "rows", "id"]),
         Command::Ls { .. } => Render::Table(&["path", "kind", "rows"]),
+        Command::Import { .. } => Render::Imported,
+        Command::Merge(asked) => Render::Copied { is_preview: asked.preview },
+        Command::Restore(asked) if asked.into_space => Render::Copied { is_preview: asked.preview },
+        Command::Batch { .. } => Render::Field("acts"),
+        Command::Token { .. } => Render::Field("token"),
+        Command::ForgetOnce { .. } => Render::Field("forgotten"),
+        Command::Peers => Render::Peers,
+        Command::Explain(_) => Render::Explained,
+        Command::Diff { .. } => Render::Diff,
+        Command::Voters { .. } => Render::List,
+        Command::Services { .. } => Render::Table(&["address", "peer"]),
+        Command::Verify { .. } => Render::Table(&["name", "id", "sound", "error"]),
+        Command::Backup { .. } => Render::Saved,
+        Command::Salvage { .. } => Render::Field("written"),
+        Command::Lost { .. } => Render::Table(&["path", "kind", "key", "value", "author"]),
+        Command::Restore { .. } => Render::Table(&["name", "rows", "id"]),
+        Command::Here { .. } => Render::Table(&["value", "seconds", "device"]),
+        Command::Undo { .. } => Render::Undone("undone"),
+        Command::Redo { .. } => Render::Undone("redone"),
+        Command::Status => Render::Status,
+        Command::Doctor => Render::Doctor,
+        Command::Query(_) => Render::Table(&["key", "value"]),
+        Command::Feed { .. } => Render::Feed,
+        Command::Export { .. } | Command::Sync { .. } => Render::Pretty,
+        command => of_object(command),
+    }
+}
+
+/// The same for the commands of each data type. All others print JSON.
+const fn of_object(command: &Command) -> Render {
+    match command {
         Command::Counter(Counter::Add { .. } | Counter::Get { .. }) => Render::Field("value"),
         Command::Bounded(Bounded::Rights { .. }) => Render::Table(&["replica", "rights", "own"]),
         Command::Bounded(_) => Render::Field("value"),
@@ -89,48 +129,22 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
         Command::Doc(Doc::Rm { .. }) => Render::Field("path"),
         Command::Doc(Doc::Compact { .. }) => Render::Field("compacted"),
         Command::Doc(_) => Render::Field("value"),
-        Command::Import { .. } => Render::Field("rows"),
-        Command::Batch { .. } => Render::Field("acts"),
-        Command::Token { .. } => Render::Field("token"),
-        Command::ForgetOnce { .. } => Render::Field("forgotten"),
-        Command::Peers => Render::Peers,
-        Command::Explain(_) => Render::Explained,
-        Command::Diff { .. } => Render::Diff,
-        Command::Voters { .. } => Render::List,
-        Command::Services { .. } => Render::Table(&["address", "peer"]),
-        Command::Verify { .. } => Render::Table(&["name", "id", "sound", "error"]),
-        Command::Backup { .. } => Render::Saved,
-        Command::Salvage { .. } => Render::Field("written"),
-        Command::Lost { .. } => Render::Table(&["path", "kind", "key", "value", "author"]),
-        Command::Restore { .. } => Render::Table(&["name", "rows", "id"]),
-        Command::Here { .. } => Render::Table(&["value", "seconds", "device"]),
-        Command::Undo { .. } => Render::Undone("undone"),
-        Command::Redo { .. } => Render::Undone("redone"),
-        Command::Status => Render::Status,
-        Command::Doctor => Render::Doctor,
-        Command::Query(_) => Render::Table(&["key", "value"]),
-        Command::Feed { .. } => Render::Feed,
-        Command::Export { .. } | Command::Sync { .. } => Render::Pretty,
-        Command::Record { .. } | Command::Watch { .. } | Command::Serve(_) | Command::Demo(_) => Render::Json,
-        // They write pages, not answers.
-        Command::Completions { .. } | Command::Man { .. } => Render::Json,
+        _ => Render::Json,
     }
 }
 
 impl Render {
-    /// Prints a value.
-    pub(crate) fn show(self, value: &Value, look: Look) -> io::Result<()> {
-        match self.text(value, look) {
-            text if text.is_empty() => Ok(()),
-            text => io::stdout().write_all(format!("{text}\n").as_bytes()),
-        }
-    }
-
     fn text(self, value: &Value, look: Look) -> String {
         // What --token adds to the answer of any command.
         if let (
             Some(token),
-            Self::Field(_) | Self::List | Self::Table(_) | Self::Undone(_) | Self::Explained,
+            Self::Field(_)
+            | Self::List
+            | Self::Table(_)
+            | Self::Undone(_)
+            | Self::Explained
+            | Self::Imported
+            | Self::Copied { .. },
         ) = (value.get("token"), self)
         {
             return plain(token);
@@ -154,15 +168,44 @@ impl Render {
             Self::Diff => explain::diff(items(value), look),
             Self::Peers => status::peers(items(value), look),
             Self::Doctor => doctor(value, look),
+            Self::Imported if look.width.is_some() => imported(value),
+            Self::Imported => plain(&value["rows"]),
+            Self::Copied { is_preview } => look.visible(copied(value, is_preview)),
             Self::Saved => saved(value),
-            Self::Feed => look.visible(feed(value)),
+            Self::Feed => look.visible(feed(value, look)),
             Self::Undone(word) => undone(value, word),
         }
     }
 }
 
 fn cell(item: &Value, field: &str) -> String {
-    if field == "value" { data(&item[field]) } else { plain(&item[field]) }
+    match field {
+        "value" => data(&item[field]),
+        "author" => member(item).unwrap_or_else(|| plain(&item[field])),
+        _ => plain(&item[field]),
+    }
+}
+
+/// The name of the member that a row is about, or the start of its key. Members choose their names, so control characters go.
+fn member(item: &Value) -> Option<String> {
+    let name = item["name"].as_str().filter(|name| !name.is_empty());
+    name.or(item["device"].as_str()?.get(..8)).map(|name| name.replace(char::is_control, " "))
+}
+
+fn imported(value: &Value) -> String {
+    let rows = count(value["rows"].as_u64().unwrap_or(0), "row");
+    value.get("changed").map_or_else(|| rows.clone(), |changed| format!("{rows}, {changed} changed"))
+}
+
+fn copied(value: &Value, is_preview: bool) -> String {
+    let objects = lines(value, |object| {
+        let [space, path, kind, added, changed, equal, kept] =
+            ["space", "path", "kind", "added", "changed", "equal", "kept"].map(|field| plain(&object[field]));
+        format!(
+            "{space}/{path} ({kind}): {added} added, {changed} changed, {equal} equal, {kept} differ and stay"
+        )
+    });
+    if is_preview { format!("{objects}\nthis is a preview; nothing was written") } else { objects }
 }
 
 /// A table with headings, in which times are told from now.
@@ -171,7 +214,8 @@ fn for_people(items: &[Value], fields: &[&str], look: Look) -> String {
         return look.paint(Tone::Quiet, "none");
     }
     let shown = |item: &Value, field: &str| match (field, &item[field]) {
-        ("time", Value::Number(at)) => format!("{} ago", status::since(at.as_u64().unwrap_or(0))),
+        ("time" | "expires", Value::Number(at)) => status::when(at.as_u64().unwrap_or(0)),
+        ("quota" | "used", Value::Number(bytes)) => DecimalBytes(bytes.as_u64().unwrap_or(0)).to_string(),
         (field, Value::Bool(is_so)) if field != "value" => if *is_so { "yes" } else { "no" }.to_owned(),
         _ => look.visible(cell(item, field)).replace('\t', " "),
     };
@@ -204,12 +248,18 @@ fn doctor(value: &Value, look: Look) -> String {
     painted.collect::<Vec<_>>().join("\n")
 }
 
-/// One line a change: what was there, and what is.
-fn feed(value: &Value) -> String {
+/// One line a change: what was there, what is, who changed it and when.
+fn feed(value: &Value, look: Look) -> String {
     let side = |side: &Value| if side.is_null() { "-".to_owned() } else { data(&side["value"]) };
     let change = |change: &Value| {
         let (path, key) = (plain(&change["path"]), plain(&change["key"]));
-        format!("{path}\t{key}\t{}\t{}", side(&change["before"]), side(&change["after"]))
+        let time = change["time"]
+            .as_u64()
+            .filter(|_| look.width.is_some())
+            .map_or_else(|| plain(&change["time"]), status::when);
+        let (before, after, author) =
+            (side(&change["before"]), side(&change["after"]), cell(change, "author"));
+        format!("{path}\t{key}\t{before}\t{after}\t{author}\t{time}")
     };
     let cursor = if value["cursor"].is_null() { "off".to_owned() } else { plain(&value["cursor"]) };
     format!("{}\ncursor\t{cursor}", lines(&value["changes"], change)).trim_start().to_owned()

@@ -1,10 +1,11 @@
 //! `status` in words: per space how many changes wait, for whom, since when, and what to do about it.
 
+use indicatif::DecimalBytes;
 use serde_json::Value;
 
 use super::look::{Look, Tone};
 use super::table::table;
-use super::{count, items, plain};
+use super::{count, items, member, plain};
 
 pub(super) fn status(value: &Value, look: Look) -> String {
     let runs = !items(&value["addresses"]).is_empty();
@@ -53,12 +54,25 @@ fn sentence(space: &Value, runs: bool, look: Look) -> String {
         let come = count(number(space, "staged"), "row");
         parts.push(format!("{come} of a first sync have come, and show when it is complete"));
     }
-    let peers = items(&space["peers"]);
+    let peers: &Vec<Value> =
+        &items(&space["peers"]).iter().filter(|peer| peer["removed"] != true).cloned().collect();
+    if let over @ 1.. = number(space, "over_quota") {
+        let words = format!(
+            "this device is {} over its quota: others take more data after it deletes that much",
+            DecimalBytes(over)
+        );
+        parts.push(look.paint(Tone::Waits, &words));
+    }
     if space["left"] == true {
         parts.push("left: it is not synced until `rejoin join TICKET`".into());
     } else if space["removed"] == true {
         let words = "this device was removed from it: what is written here stays here";
         parts.push(look.paint(Tone::Waits, words));
+    } else if space["resigned"] == true {
+        let words = format!(
+            "this device has ended its membership, and no member has confirmed it: run `rejoin leave {name} --tell ADDRESS`"
+        );
+        parts.push(look.paint(Tone::Waits, &words));
     } else if space["closed"] == true && space["role"].is_null() {
         let words =
             "not a member: an admin of the space has to let this device in, while both run `rejoin serve`";
@@ -66,7 +80,10 @@ fn sentence(space: &Value, runs: bool, look: Look) -> String {
     } else if peers.is_empty() {
         parts.push(alone(&name, rows, unsynced, runs, look));
     } else {
-        parts.extend(waiting(&name, peers, look));
+        for peer in peers.iter().filter(|peer| peer["delay"].is_object()) {
+            parts.push(look.paint(Tone::Waits, &format!("{} {}", short(peer), standing(peer))));
+        }
+        parts.extend(waiting(&name, peers, look).filter(|_| number(space, "over_quota") == 0));
         parts.extend(together(peers, rows, look));
         if unsynced > 0 {
             let words = format!("{} only on this device", are(unsynced, "change"));
@@ -98,7 +115,8 @@ fn alone(name: &str, rows: u64, unsynced: u64, runs: bool, look: Look) -> String
 
 /// Who lacks what is here: the one that lacks most, and what helps.
 fn waiting(name: &str, peers: &[Value], look: Look) -> Option<String> {
-    let lacks = |peer: &&Value| peer["in_sync"] != true && number(peer, "behind") > 0;
+    let lacks =
+        |peer: &&Value| peer["in_sync"] != true && number(peer, "behind") > 0 && peer["delay"].is_null();
     let most = peers.iter().filter(lacks).max_by_key(|peer| number(peer, "behind"))?;
     let others = peers.iter().filter(lacks).count() - 1;
     let others = if others == 0 { String::new() } else { format!(" and {}", count(others as u64, "other")) };
@@ -135,7 +153,12 @@ pub(super) fn peers(all: &[Value], look: Look) -> String {
     const FIELDS: [&str; 6] = ["space", "peer", "addr", "connected", "in_sync", "behind"];
     if look.width.is_none() {
         let cells = |peer: &Value| FIELDS.map(|field| plain(&peer[field])).join("\t");
-        return super::lines(&Value::from(all), |peer| format!("{}\t{}", cells(peer), standing(peer)));
+        let named = |peer: &Value| {
+            member(peer).map(|name| format!("\t{name}\t{}", plain(&peer["device"]))).unwrap_or_default()
+        };
+        return super::lines(&Value::from(all), |peer| {
+            format!("{}\t{}{}", cells(peer), standing(peer), named(peer))
+        });
     }
     let row = |peer: &Value| vec![plain(&peer["space"]), short(peer), standing(peer), plain(&peer["addr"])];
     let rows: Vec<Vec<String>> = all.iter().map(row).collect();
@@ -146,6 +169,9 @@ pub(super) fn peers(all: &[Value], look: Look) -> String {
 /// How one peer stands. One that is away here may be there for others: then only the way to it is broken.
 fn standing(peer: &Value) -> String {
     let (behind, seen_by) = (number(peer, "behind"), number(peer, "seen_by"));
+    if peer["removed"] == true {
+        return "removed from the space".into();
+    }
     if let Some(why) = peer["delay"]["why"].as_str() {
         return format!("has to wait: {why}");
     }
@@ -177,8 +203,11 @@ fn are(n: u64, of: &str) -> String {
     format!("{} {}", count(n, of), if n == 1 { "is" } else { "are" })
 }
 
-/// How ids begin is the same for all of them.
+/// A peer's name as a member, or both ends of its id: all ids begin alike.
 pub(super) fn short(peer: &Value) -> String {
+    if let Some(name) = member(peer) {
+        return name;
+    }
     let id = plain(&peer["peer"]);
     match (id.get(..4), id.len().checked_sub(6).and_then(|from| id.get(from..))) {
         (Some(begin), Some(end)) if id.len() > 12 => format!("{begin}..{end}"),
@@ -192,8 +221,22 @@ fn lasting(peer: &Value) -> String {
 
 /// How long ago a moment is, in milliseconds since 1970; in its largest unit.
 pub(super) fn since(at: u64) -> String {
-    let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    let seconds = now.map_or(0, |now| now.as_secs()).saturating_sub(at / 1000);
+    span(now().saturating_sub(at / 1000))
+}
+
+/// A time that may be in the future, such as one by another device's clock.
+pub(super) fn when(at: u64) -> String {
+    match (at / 1000).saturating_sub(now()) {
+        0..=2 => format!("{} ago", since(at)),
+        ahead => format!("{} from now", span(ahead)),
+    }
+}
+
+fn now() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |now| now.as_secs())
+}
+
+pub(crate) fn span(seconds: u64) -> String {
     match seconds {
         0..120 => format!("{seconds} s"),
         120..7200 => format!("{} min", seconds / 60),

@@ -3,6 +3,7 @@
 //! In the test run the amounts are small; `cargo xtask lab` sets the large ones through the environment.
 
 mod forwarder;
+mod memory;
 mod node;
 
 use std::collections::BTreeSet;
@@ -134,7 +135,7 @@ fn a_recent_divergence_costs_one_round_trip() {
     let first = bo.json(&["sync", "lab", &address]);
     assert_eq!(first["rows_in"], count);
     for n in 0..10 {
-        ada.json(&["map", "put", "lab/m", &format!("{n:016}"), &format!("{n:032}")]);
+        ada.json(&["map", "put", "lab/m", &format!("{n:016}"), &format!("{:032}", n + 1)]);
         bo.json(&["map", "put", "lab/m", &format!("{:016}", 100 + n), &format!("{n:032}")]);
     }
     let report = bo.json(&["sync", "lab", &address]);

@@ -106,6 +106,11 @@ impl Node {
         }
     }
 
+    /// The process that serves.
+    pub(crate) fn process(&self) -> u32 {
+        self.running.as_ref().expect("it serves").id()
+    }
+
     /// SIGKILL.
     pub(crate) fn kill(&mut self) {
         if let Some(mut child) = self.running.take() {

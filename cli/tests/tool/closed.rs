@@ -39,6 +39,12 @@ fn a_closed_space_is_for_those_who_were_invited() {
     home.json(&["quota", "board", &key[..8]]);
     assert_eq!(readers(&members())[0]["quota"], Value::Null);
     home.refused(&["revoke", "board", "nobody"], 2, "names no member");
+    check(
+        "rename",
+        &["rename", "board", "KEY", "Bo"],
+        None,
+        &[home.json(&["rename", "board", &key[..8], "Bo"])],
+    );
     check("revoke", &["revoke", "board", "KEY"], None, &[home.json(&["revoke", "board", &key[..8]])]);
     wait_for("it", || readers(&members()).is_empty());
     home.refused(&["adopt", "board", "nobody"], 2, "names no member");

@@ -26,14 +26,13 @@ fn a_wrong_ticket_says_how_it_is_wrong() {
         let changed = [&ticket[..at], other, &ticket[at + 1..]].concat();
         bo.refused(&["join", &changed], ERROR, "copy it again");
     }
-    bo.refused(&["join", &format!("{ticket}aaaaaaaa")], ERROR, "copy it again");
     // The first byte is the version: 2 instead of 1.
     let newer = ticket.replacen("rejoin:ae", "rejoin:ai", 1);
     assert_ne!(newer, ticket);
     bo.refused(&["join", &newer], ERROR, "update it to join");
     assert_eq!(bo.json(&["spaces"]), json!([]), "nothing was joined");
     assert_eq!(bo.run(&["join", &ticket.to_ascii_uppercase()]).fine(), "board\n");
-    assert_eq!(bo.run(&["join", &ticket]).fine(), "board\n", "again is no error");
+    assert_eq!(bo.run(&["join", &format!("Take {ticket} and join")]).fine(), "board\n", "again is no error");
 }
 
 #[test]
@@ -49,11 +48,11 @@ fn a_wrong_file_is_not_imported_at_all() {
     let long_value = format!("{{\"key\":\"k\",\"value\":\"{}\"}}\n", "v".repeat(300 * 1024));
     let deep = format!("{{\"key\":\"k\",\"value\":{}1{}}}\n", "[".repeat(40), "]".repeat(40));
     for (bad, words) in [
-        ("not json\n", "it is no JSON object"),
-        ("[1,2]\n", "it is no JSON object"),
+        ("not json\n", "column 2: expected"),
+        ("[1,2]\n", "it is not {"),
         ("{\"key\":1}\n", "it is not {\"key\": .., \"value\": ..}"),
         ("{\"key\":1,\"value\":2,\"more\":3}\n", "it is not {\"key\": .., \"value\": ..}"),
-        ("{\"key\":1 \"value\":2}\n", "at character 10"),
+        ("{\"key\":1 \"value\":2}\n", "column 10"),
         ("{\"key\":18446744073709551615,\"value\":2}\n", "store a larger one as text"),
         (long_key.as_str(), "keep long data in the value"),
         (long_value.as_str(), "keep it outside"),
@@ -66,9 +65,7 @@ fn a_wrong_file_is_not_imported_at_all() {
     std::fs::write(&file, b"\xff\xfe\x00").expect("written");
     home.refused(&["import", "board/m", &name], ERROR, "UTF-8");
     std::fs::write(&file, format!("{{\"a\":1,\"b\":{{\"c\":{}}}}}", u64::MAX)).expect("written");
-    home.refused(&["import", "board/m", &name], ERROR, "the value at \"b\"");
-    std::fs::write(&file, "[{\"key\":1,\"value\":2}]").expect("written");
-    home.refused(&["import", "board/m", &name], ERROR, "line 1 ");
+    home.refused(&["import", "board/m", &name], ERROR, "line 1 column 36");
     assert_eq!(home.json(&["export", "board/m"]), json!({ "before": 1 }));
 }
 
@@ -161,16 +158,13 @@ fn what_is_too_long_is_refused_before_anything_is_written() {
         (0..4500).map(|n| format!("{{\"map\":\"m\",\"put\":\"k{n}\",\"value\":\"{n:0>300}\"}}\n")).collect();
     home.run_with(&["batch", "board"], acts.as_bytes()).refused(ERROR, "split it");
     for (bad, words) in [
-        ("{\"map\":\"m\",\"put\":\"a\",\"value\":1}\n{\"map\":\"m\"}\n", "line 2 cannot be done"),
-        ("{\"map\":\"m\",\"put\":\"a\",\"value\":1}\nnonsense\n", "line 2 cannot be done"),
-        ("{\"counter\":\"c\",\"add\":1.5}\n", "line 1 cannot be done"),
-        ("{\"counter\":\"c\",\"set\":\"s\",\"add\":1}\n", "line 1 cannot be done"),
+        ("{\"map\":\"m\",\"put\":\"a\",\"value\":1}\n{\"map\":\"m\"}\n", "line 2 column"),
+        ("{\"map\":\"m\",\"put\":\"a\",\"value\":1}\nnonsense\n", "line 2 column"),
+        ("{\"counter\":\"c\",\"add\":1.5}\n", "line 1 column 1"),
+        ("{\"counter\":\"c\",\"set\":\"s\",\"add\":1}\n", "line 1 column 1"),
         // The field that is to blame is named.
-        (
-            "{\"map\":\"m\",\"put\":\"a\",\"valeu\":1}\n",
-            "line 1 cannot be done: `valeu` is no field of a map",
-        ),
-        ("\n{\"cuonter\":\"c\",\"add\":1}\n", "line 2 cannot be done: `cuonter` is no field of any act"),
+        ("{\"map\":\"m\",\"put\":\"a\",\"valeu\":1}\n", "line 1 column 1: `valeu` is no field of a map"),
+        ("\n{\"cuonter\":\"c\",\"add\":1}\n", "line 2 column 1: `cuonter` is no field of any act"),
         ("{\"add\":1}\n", "no object is named by one of map, set, counter"),
         ("{\"map\":\"m\",\"put\":\"a\"}\n", "a map takes `put` and `value`, or `rm`"),
         ("{\"map\":\"m\",\"put\":\"a\",\"value\":1,\"rm\":\"a\"}\n", "and nothing else"),

@@ -35,7 +35,7 @@ fn a_feed_goes_on_where_it_was_and_begins_anew_when_it_cannot() {
     let serving = home.serve(&[]);
     home.json(&["map", "put", "board/tasks", "t2", "soon"]);
     let text = home.run(&["feed", "board/tasks", "--since", &second]).fine();
-    assert!(text.starts_with("tasks\tt2\t-\tsoon\ncursor\t"), "{text}");
+    assert!(text.starts_with("tasks\tt2\t-\tsoon\t") && text.contains("\ncursor\t"), "{text}");
     serving.stop();
 
     let off = home.json(&["feed", "board", "--off"]);
@@ -43,5 +43,5 @@ fn a_feed_goes_on_where_it_was_and_begins_anew_when_it_cannot() {
     let (changes, anew, _) = feed(&home, &["--since", &second, "--days", "30"]);
     assert_eq!((changes.len(), anew), (1, true), "what was not noted cannot be told");
     let bad = home.run(&["feed", "board", "--since", "17"]);
-    assert!(bad.err.contains("`rejoin feed SPACE` prints one"), "{}", bad.err);
+    assert!(bad.err.contains("it is no cursor"), "{}", bad.err);
 }

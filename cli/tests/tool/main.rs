@@ -8,6 +8,11 @@
 //! | [`terminal`] | what only a terminal gets: tables, colours, progress |
 //! | [`doctor`] | each thing that can be wrong is found, and what is fine is not |
 //! | [`errors`] | what a person gets wrong: one line that says what to do, the right exit code, nothing lost |
+//! | [`intent`] | data changes only where a user meant it to |
+//! | [`import`] | files as people save them; round trips of every kind |
+//! | [`streams`] | long answers in parts; one space of many |
+//! | [`owners`] | lost keys, shrinking backups, purging and merging |
+//! | [`members`] | quotas, revoking as of a time, leaving, names |
 //! | [`damage`] | files that were cut off, flipped, or written by a later version |
 //! | [`backup`] | backups: what comes back, what is refused, kills, full disks |
 //! | [`rollback`] | copies, restored backups, damaged stores: nothing is lost, and it is said |
@@ -32,12 +37,16 @@ mod errors;
 mod feed;
 mod hostile;
 mod human;
+mod import;
+mod intent;
 mod live;
 mod manners;
+mod members;
 mod nearby;
 mod normal;
 mod observe;
 mod once;
+mod owners;
 mod process;
 mod queue;
 mod recording;
@@ -45,5 +54,6 @@ mod released;
 mod rollback;
 mod secret;
 mod shapes;
+mod streams;
 mod support;
 mod terminal;

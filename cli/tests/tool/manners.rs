@@ -144,7 +144,7 @@ fn negative_numbers_and_bare_words_are_taken() {
         (&["map", "put", "board/m", "k", "\"7\""], json!("7")),
         (&["map", "put", "board/m", "k", "7"], json!(7)),
         (&["map", "put", "board/m", "k", "null"], json!(null)),
-        (&["map", "put", "board/m", "k", "{broken"], json!("{broken")),
+        (&["map", "put", "board/m", "k", "{broken", "--text"], json!("{broken")),
         (&["map", "put", "board/m", "", "é"], json!("é")),
     ] {
         assert_eq!(home.json(arguments)["value"], value, "{arguments:?}");
@@ -172,9 +172,9 @@ fn standard_input_is_read_at_a_dash() {
     let lines = home.run_with(&["import", "board/m", "-"], rows(0..5000, 10).as_bytes());
     assert_eq!(lines.fine(), "5000\n");
     let object = home.run_with(&["--json", "import", "board/o", "-"], b" {\"a\": 1}\n").json();
-    assert_eq!(object, json!({ "rows": 1, "transactions": 1 }));
+    assert_eq!(object, json!({ "rows": 1, "changed": 1, "transactions": 1 }));
     let nothing = home.run_with(&["--json", "import", "board/o", "-"], b"").json();
-    assert_eq!(nothing, json!({ "rows": 0, "transactions": 0 }));
+    assert_eq!(nothing, json!({ "rows": 0, "changed": 0, "transactions": 0 }));
     let acts = home.run_with(&["batch", "board", "-"], b"{\"counter\":\"n\",\"add\":2}\n");
     assert_eq!(acts.fine(), "1\n");
     assert_eq!(home.json(&["counter", "get", "board/n"])["value"], 2);

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Fields whose numbers depend on the time or on the network.
-const NUMBERS: [(&str, &str); 16] = [
+const NUMBERS: [(&str, &str); 17] = [
     ("time", "<ms>"),
     ("since", "<ms>"),
     ("proven_at", "<ms>"),
@@ -11,6 +11,7 @@ const NUMBERS: [(&str, &str); 16] = [
     ("ended_at", "<ms>"),
     ("as_of", "<ms>"),
     ("until", "<ms>"),
+    ("expires", "<ms>"),
     ("unsynced_since", "<ms>"),
     ("bytes", "<bytes>"),
     ("bytes_in", "<bytes>"),

@@ -36,7 +36,7 @@ fn owner() -> Home {
     let mut unlock = home.command(&["protect", "--off"]);
     unlock.env("REJOIN_PASSPHRASE", "four words are better");
     let said = said(unlock);
-    assert_eq!(said.code, 0, "{said:?}");
+    assert_eq!((said.code, home.run(&["spaces"]).code), (0, 0), "{said:?}");
     home
 }
 
@@ -44,7 +44,12 @@ fn assert_reads_as_released(home: &Home) {
     let json = |text: &str| serde_json::from_str::<Value>(text).expect("JSON");
     for line in text("answers.tsv").lines() {
         let (question, answer) = line.split_once('\t').expect("two columns");
-        assert_eq!(home.json(&question.split(' ').collect::<Vec<_>>()), json(answer), "{question}");
+        let mut today = home.ask(question);
+        // Later releases may add fields.
+        for row in today.as_array_mut().into_iter().flatten().filter_map(Value::as_object_mut) {
+            row.retain(|name, _| !["texts", "used"].contains(&name.as_str()));
+        }
+        assert_eq!(today, json(answer), "{question}");
     }
     let roots = |spaces: Value| [0, 1].map(|at| spaces[at]["root"].as_str().expect("a root").to_owned());
     assert_eq!(roots(home.json(&["spaces"])), roots(json(&text("spaces.json"))));

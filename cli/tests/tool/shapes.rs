@@ -128,10 +128,15 @@ const SCRIPT: &[(&str, &[&str], Option<&str>)] = &[
     ("new-closed", &["new", "ours", "--closed"], None),
     ("ticket-role", &["ticket", "ours", "--role", "admin", "--expires", "2d"], None),
     ("members", &["members", "ours"], None),
+    ("invitations", &["invitations", "ours"], None),
+    ("new-other", &["new", "other"], None),
+    ("merge-of", &["counter", "add", "other/likes", "3"], None),
+    ("merge", &["merge", "other", "ours"], None),
+    ("purge", &["purge", "other"], None),
 ];
 
 /// Fixtures of what needs a second node, checked below; `lost` where two histories meet.
-const TOGETHER: [&str; 15] = [
+const TOGETHER: [&str; 16] = [
     "join",
     "join-as",
     "sync",
@@ -144,6 +149,7 @@ const TOGETHER: [&str; 15] = [
     "record",
     "lost",
     "quota",
+    "rename",
     "revoke",
     "adopt",
     "protect",
@@ -267,8 +273,8 @@ fn watched(home: &Home) -> Value {
     let watching = Process::start(home.command(&["--json", "watch", "board/tasks"]));
     let mut line = None;
     wait_for("a change to be told", || {
-        home.json(&["map", "put", "board/other", "not", "this"]);
-        home.json(&["map", "put", "board/tasks", "t1", "1"]);
+        home.json(&["map", "put", "board/other", "not", "this", "--force"]);
+        home.json(&["map", "put", "board/tasks", "t1", "1", "--force"]);
         line = watching.line_within(std::time::Duration::from_millis(200));
         line.is_some()
     });

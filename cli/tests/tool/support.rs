@@ -80,6 +80,24 @@ impl Home {
         self.run(&[&["--json"], arguments].concat()).json()
     }
 
+    /// Runs a command line whose words hold no spaces.
+    pub(crate) fn line(&self, line: &str) -> Said {
+        self.piped(line, "")
+    }
+
+    /// The same with standard input. Paths are relative to [`Self::folder`].
+    pub(crate) fn piped(&self, line: &str, input: impl AsRef<[u8]>) -> Said {
+        let mut command = self.command(&line.split(' ').collect::<Vec<_>>());
+        command.current_dir(self.folder());
+        said_with(command, input.as_ref())
+    }
+
+    /// The JSON of such a command line, which has to succeed.
+    #[track_caller]
+    pub(crate) fn ask(&self, line: &str) -> Value {
+        self.line(&format!("--json {line}")).json()
+    }
+
     /// Runs a command that has to fail with one line of words.
     pub(crate) fn refused(&self, arguments: &[&str], code: i32, words: &str) -> String {
         self.run(arguments).refused(code, words)
@@ -145,6 +163,13 @@ impl Said {
         let out = self.fine();
         assert_eq!(out.lines().count(), 1, "JSON is one value on one line: {out}");
         serde_json::from_str(&out).expect("JSON")
+    }
+
+    /// It succeeded, with these words on standard error.
+    #[track_caller]
+    pub(crate) fn noted(self, words: &str) -> String {
+        assert!(self.code == 0 && self.err.contains(words), "`{words}` is not in: {self:?}");
+        self.out
     }
 
     /// It failed with this code and one line that holds these words.
@@ -305,6 +330,43 @@ impl Serving {
         let mut parts = self.address.split('/').skip_while(|part| *part != "tcp");
         parts.nth(1).and_then(|port| port.parse().ok()).expect("a port")
     }
+}
+
+/// Two devices in the space `board`. `ada` created it and serves; `bo` syncs only when told to.
+pub(crate) struct Pair {
+    pub(crate) serving: Serving,
+    pub(crate) ada: Home,
+    pub(crate) bo: Home,
+}
+
+impl Pair {
+    pub(crate) fn open() -> Self {
+        Self::with("new board")
+    }
+
+    /// Their names as members are `here` and `bo`.
+    pub(crate) fn closed() -> Self {
+        Self::with("new board --closed")
+    }
+
+    fn with(new: &str) -> Self {
+        let (ada, bo) = (Home::empty(), Home::empty());
+        let serving = ada.serve(&[]);
+        let ticket = ada.line(new).fine();
+        let mut join = bo.command(&["join", "--within", "60", "Here:", &ticket[..40], &ticket[40..], "."]);
+        join.env("HOSTNAME", "bo");
+        said(join).fine();
+        Self { serving, ada, bo }
+    }
+
+    pub(crate) fn meet(&self) -> Said {
+        self.bo.run(&["sync", "board", &self.serving.address])
+    }
+}
+
+/// The lines of a batch that deletes keys of [`rows`] from the map `m`.
+pub(crate) fn deletions(keys: std::ops::Range<usize>) -> String {
+    keys.map(|n| format!("{{\"map\":\"m\",\"rm\":\"k{n:06}\"}}\n")).collect()
 }
 
 /// Looks until it is so.

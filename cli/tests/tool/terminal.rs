@@ -118,7 +118,7 @@ fn long_work_says_how_far_it_has_come() {
     let backup = home.folder().join("backup").into_os_string().into_string().expect("text");
     let import = shown(home.command(&["import", "board/m", &file]), 80);
     assert!(import.contains(" of 9,000 rows, ") && import.contains(" left"), "{import:?}");
-    assert!(import.ends_with("9000\n"), "the answer comes last: {import:?}");
+    assert!(import.ends_with("9000 rows, 9000 changed\n"), "the answer comes last: {import:?}");
     let serving = home.serve(&[]);
     let import = shown(home.command(&["import", "board/n", &file]), 80);
     assert!(import.contains(" of 9,000 rows, "), "through a running node too: {import:?}");

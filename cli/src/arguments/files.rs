@@ -1,0 +1,108 @@
+//! The arguments of commands that move many rows: imports, batches, backups and merges.
+
+use clap::Args;
+use encoding_rs::Encoding;
+use rejoin::core::row::Kind;
+
+use super::values::{encoding, kind};
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+It takes JSON, JSON lines, CSV and TSV, and detects encoding, separator and header. Nothing is written before the whole input is checked.
+Rows that are already there are left alone, and no row is deleted. A pipe gets the number of rows.")]
+pub(crate) struct Import {
+    /// SPACE/PATH, or SPACE for the export of a whole space.
+    pub(crate) target: String,
+    /// The file; `-` reads standard input.
+    pub(crate) file: String,
+    /// Make a map of records, with this column or field as the key.
+    #[arg(long, value_name = "COLUMN", conflicts_with = "kind")]
+    pub(crate) key: Option<String>,
+    /// The kind of a new object, as `ls` prints it; otherwise it follows from the input.
+    #[arg(long, value_parser = kind)]
+    pub(crate) kind: Option<Kind>,
+    /// Of rows with one key, keep the last; otherwise a repeated key is an error.
+    #[arg(long)]
+    pub(crate) last_wins: bool,
+    /// The encoding, if it is not UTF-8, UTF-16 or Windows-1252.
+    #[arg(long, value_name = "NAME", value_parser = encoding)]
+    pub(crate) encoding: Option<&'static Encoding>,
+    /// Write even what is already there, so that it beats edits and removals not received yet.
+    #[arg(long)]
+    pub(crate) force: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Lines: {\"map\": PATH, \"put\": KEY, \"value\": V}  {\"map\": PATH, \"rm\": KEY}  {\"counter\": PATH, \"add\": N}
+       {\"bounded\": PATH, \"add\": N}  {\"bounded\": PATH, \"take\": N}  {\"bounded\": PATH, \"give\": N, \"to\": REPLICA}
+       {\"set\": PATH, \"add\": E}  {\"set\": PATH, \"rm\": E}  {\"register\": PATH, \"put\": V}
+       {\"list\": PATH, \"push\": V}  {\"log\": PATH, \"append\": V}")]
+pub(crate) struct Batch {
+    /// The name of the space, or the beginning of its id.
+    pub(crate) space: String,
+    /// The file; `-` reads standard input.
+    #[arg(default_value = "-")]
+    pub(crate) file: String,
+    /// Do it once under this key, on all devices together. Each try must do the same: a retry that differs is refused,
+    /// and of two different tries made apart, `lost` lists the older.
+    #[arg(long, value_name = "KEY")]
+    pub(crate) once: Option<String>,
+    /// Write even what is already there, so that it beats edits and removals not received yet.
+    #[arg(long)]
+    pub(crate) force: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(
+    allow_missing_positional = true,
+    after_help = "\
+An older backup of that name is replaced when the new one is complete, unless it holds much more. Other files are left alone.
+The file holds all data, not encrypted. It does not hold device.key: owners of closed spaces must keep a copy of that too."
+)]
+pub(crate) struct Backup {
+    /// The name of the space, or the beginning of its id; all of them without it.
+    pub(crate) space: Option<String>,
+    /// The file to write.
+    pub(crate) file: String,
+    /// Replace a backup that holds much more.
+    #[arg(long)]
+    pub(crate) force: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+A restored space syncs like a device that was offline: rows that were deleted since the backup go again.
+To undo deletions, use --into-space on a device that has received them. It leaves existing rows, counters and queues alone.")]
+pub(crate) struct Restore {
+    /// The backup.
+    pub(crate) file: String,
+    /// One space of it, by its name or the beginning of its id; all of them without it.
+    pub(crate) space: Option<String>,
+    /// What this device calls that one.
+    #[arg(long = "as", value_name = "NAME", requires = "space")]
+    pub(crate) name: Option<String>,
+    /// Write the rows that a space on this device lacks, as new changes for all devices.
+    #[arg(long, conflicts_with = "name")]
+    pub(crate) into_space: bool,
+    /// Only the object at this path.
+    #[arg(long, requires = "into_space")]
+    pub(crate) path: Option<String>,
+    /// Show what would change, and write nothing.
+    #[arg(long, alias = "dry-run", requires = "into_space")]
+    pub(crate) preview: bool,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "\
+Counters add. Sets, lists, logs, queues and documents unite. Of two values the newer one wins, and equal data is left alone.
+The first space stays as it is. Merging again adds only what a counter has gained since.")]
+pub(crate) struct Merge {
+    /// The space to read.
+    pub(crate) space: String,
+    /// The space to write.
+    pub(crate) into: String,
+    /// Show what would change, and write nothing.
+    #[arg(long, alias = "dry-run")]
+    pub(crate) preview: bool,
+}

@@ -1,0 +1,162 @@
+//! What a command reports while it runs: values, long answers in parts, notes and progress.
+
+use std::ops::ControlFlow;
+use std::process::ExitCode;
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::task::block_in_place;
+
+use crate::failure::Failure;
+
+/// A long answer travels in parts of about this size.
+pub(super) const CHUNK_BYTES: usize = 64 * 1024;
+
+/// What a command says.
+#[derive(Clone, Debug)]
+pub(crate) enum Said {
+    /// One value of its answer.
+    Value(Value),
+    Part(Part),
+    /// A line for standard error.
+    Note(String),
+    /// How far it has come; no part of the answer.
+    Progress(Progress),
+}
+
+/// A part of one long value.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Part {
+    /// Items of an array, as JSON with commas between them. Only an empty array has an empty part.
+    Rows(String),
+    /// A piece of JSON text.
+    Json(String),
+    End,
+}
+
+/// Turns parts into pieces of the value's JSON text.
+#[derive(Default)]
+pub(crate) struct Joiner {
+    is_in_array: bool,
+}
+
+impl Joiner {
+    pub(crate) fn text(&mut self, part: Part) -> String {
+        let was_in_array = std::mem::replace(&mut self.is_in_array, matches!(part, Part::Rows(_)));
+        match part {
+            Part::Rows(rows) => format!("{}{rows}", if was_in_array { ',' } else { '[' }),
+            Part::Json(text) => text,
+            Part::End => if was_in_array { "]\n" } else { "\n" }.into(),
+        }
+    }
+}
+
+/// How far a long command has come.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    pub(crate) unit: Unit,
+    pub(crate) done: u64,
+    /// Of how many, where that is known.
+    pub(crate) of: Option<u64>,
+    /// How many bytes the rows have that are done, where that is known.
+    pub(crate) bytes: Option<u64>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Unit {
+    Rows,
+    Bytes,
+}
+
+/// Passes it to the reader, and blocks while that is slow. Returns whether the reader is still there.
+pub(crate) type Show<'a> = dyn FnMut(Said) -> bool + Send + 'a;
+
+/// Where the values of an answer go.
+pub(crate) struct Answer<'a> {
+    show: &'a mut Show<'a>,
+    code: u8,
+    is_heard: bool,
+    /// The command has changed something, and would do so again.
+    pub(super) has_written: bool,
+}
+
+impl<'a> Answer<'a> {
+    pub(crate) fn new(show: &'a mut Show<'a>) -> Self {
+        Self { show, code: 0, is_heard: true, has_written: false }
+    }
+
+    pub(crate) fn say(&mut self, value: Value) {
+        self.is_heard &= (self.show)(Said::Value(value));
+    }
+
+    pub(super) fn note(&mut self, words: impl Into<String>) {
+        self.is_heard &= (self.show)(Said::Note(words.into()));
+    }
+
+    /// Breaks when the reader has gone.
+    pub(super) fn part(&mut self, part: Part) -> ControlFlow<()> {
+        self.is_heard = self.is_heard && (self.show)(Said::Part(part));
+        if self.is_heard { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    }
+
+    /// Answers with an array, row by row. `fill` waits for the reader, so it must read from a snapshot.
+    pub(super) fn rows(
+        &mut self,
+        fill: impl FnOnce(&mut Rows<'_, 'a>) -> rejoin::Result<()>,
+    ) -> Result<(), Failure> {
+        let mut rows = Rows { answer: self, text: String::new() };
+        block_in_place(|| fill(&mut rows))?;
+        let _ = rows.answer.part(Part::Rows(rows.text));
+        let _ = self.part(Part::End);
+        Ok(())
+    }
+
+    pub(crate) fn progress(&mut self, now: Progress) {
+        self.is_heard &= (self.show)(Said::Progress(now));
+    }
+
+    /// Whether anybody still reads what is said.
+    pub(crate) fn is_heard(&self) -> bool {
+        self.is_heard
+    }
+
+    /// Something was changed: whatever happens from here on, the command is not to be done again by itself.
+    pub(super) fn wrote(&mut self) {
+        self.has_written = true;
+    }
+
+    /// The command has answered, and its answer is bad news; of several the one with the highest code.
+    pub(crate) fn bad_news(&mut self, code: u8) {
+        self.code = self.code.max(code);
+    }
+
+    pub(crate) fn exit(&self) -> u8 {
+        self.code
+    }
+
+    pub(crate) fn code(&self) -> ExitCode {
+        ExitCode::from(self.code)
+    }
+}
+
+/// The rows of an answer that is an array.
+pub(super) struct Rows<'a, 'b> {
+    answer: &'a mut Answer<'b>,
+    text: String,
+}
+
+impl Rows<'_, '_> {
+    /// Breaks when the reader has gone.
+    pub(super) fn push(&mut self, row: &impl Serialize) -> ControlFlow<()> {
+        if self.text.len() > CHUNK_BYTES {
+            self.answer.part(Part::Rows(std::mem::take(&mut self.text)))?;
+        }
+        if !self.text.is_empty() {
+            self.text.push(',');
+        }
+        self.text += &serde_json::to_string(row).expect("stored values have a JSON form");
+        ControlFlow::Continue(())
+    }
+}

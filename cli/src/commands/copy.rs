@@ -1,0 +1,58 @@
+//! Copies rows into a space: `merge`, and `restore --into-space`.
+
+use rejoin::{Copied, Node, Run, Space, name_in, verify_backup};
+use serde_json::{Value, json};
+
+use super::{Answer, Receipt};
+use crate::arguments::{Merge, Restore};
+use crate::failure::Failure;
+
+pub(super) async fn merge(
+    node: &Node,
+    asked: &Merge,
+    receipt: Receipt,
+    answer: &mut Answer<'_>,
+) -> Result<(), Failure> {
+    let (source, target) = (super::space(node, &asked.space)?, super::space(node, &asked.into)?);
+    if source.id() == target.id() {
+        return Err(Failure::usage("name two different spaces".into()));
+    }
+    let copied = target.merge_from(&source, run(asked.preview)).await?;
+    super::confirm_all(&target, receipt).await?;
+    answer.say(copied.iter().map(|object| describe(&target, object)).collect());
+    Ok(())
+}
+
+pub(super) async fn restore(node: &Node, asked: &Restore, answer: &mut Answer<'_>) -> Result<(), Failure> {
+    let mut spaces = Vec::from_iter(asked.space.as_ref().map(|name| super::space(node, name)).transpose()?);
+    if spaces.is_empty() {
+        for saved in verify_backup(&asked.file, |_| {}).await? {
+            let missing = format!(
+                "`{}` is not on this device: restore it without --into-space, or name another space",
+                name_in(&saved)
+            );
+            spaces.push(node.space(&saved.about.space.to_string()).map_err(|_| Failure::other(missing))?);
+        }
+    }
+    let mut objects = Vec::new();
+    for space in spaces {
+        let copied = space.restore_rows(&asked.file, asked.path.as_deref(), run(asked.preview)).await?;
+        objects.extend(copied.iter().map(|object| describe(&space, object)));
+    }
+    if let Some(path) = asked.path.as_ref().filter(|_| objects.is_empty()) {
+        return Err(Failure::other(format!("the backup has no rows at `{path}` that can be restored")));
+    }
+    answer.say(objects.into());
+    Ok(())
+}
+
+const fn run(is_preview: bool) -> Run {
+    if is_preview { Run::Preview } else { Run::Write }
+}
+
+fn describe(space: &Space, Copied { path, kind, added, changed, equal, kept, .. }: &Copied) -> Value {
+    json!({
+        "space": space.name(), "path": path, "kind": kind.to_string(), "added": added, "changed": changed,
+        "equal": equal, "kept": kept,
+    })
+}

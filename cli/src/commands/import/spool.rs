@@ -1,0 +1,128 @@
+//! Sorts the rows of an import in a temporary file, so that repeated keys are found in constant memory.
+
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+
+use crate::input::Place;
+
+/// Bytes that are sorted in memory at a time. Merging needs 8 kB and one record for each such run.
+const RUN_BYTES: usize = if cfg!(test) { 1000 } else { 8 * 1024 * 1024 };
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Record {
+    pub(super) object: usize,
+    pub(super) key: Vec<u8>,
+    pub(super) place: Place,
+    pub(super) row: Vec<u8>,
+}
+
+pub(super) struct Spool {
+    file: File,
+    runs: Vec<Range<u64>>,
+    unsorted: Vec<Record>,
+    bytes: usize,
+}
+
+impl Spool {
+    pub(super) fn new() -> io::Result<Self> {
+        Ok(Self { file: tempfile::tempfile()?, runs: Vec::new(), unsorted: Vec::new(), bytes: 0 })
+    }
+
+    pub(super) fn push(&mut self, record: Record) -> io::Result<()> {
+        self.bytes += size_of::<Record>() + record.key.len() + record.row.len();
+        self.unsorted.push(record);
+        if self.bytes > RUN_BYTES { self.end_run() } else { Ok(()) }
+    }
+
+    fn end_run(&mut self) -> io::Result<()> {
+        self.unsorted.sort_unstable();
+        let (start, mut out) = (self.file.stream_position()?, BufWriter::new(&self.file));
+        for Record { object, key, place, row } in std::mem::take(&mut self.unsorted) {
+            let head = [object as u64, place.line, place.column, key.len() as u64, row.len() as u64]
+                .map(u64::to_le_bytes);
+            [head.as_flattened(), &key, &row].into_iter().try_for_each(|bytes| out.write_all(bytes))?;
+        }
+        self.runs.push(start..out.stream_position()?);
+        self.bytes = 0;
+        Ok(())
+    }
+
+    /// All records so far, in order.
+    pub(super) fn sorted(&mut self) -> io::Result<Sorted<'_>> {
+        self.end_run()?;
+        let runs = self.runs.iter().map(|run| BufReader::new(Run(&self.file, run.clone()))).collect();
+        let mut sorted = Sorted { runs, heads: BinaryHeap::new() };
+        (0..self.runs.len()).try_for_each(|run| sorted.advance(run))?;
+        Ok(sorted)
+    }
+}
+
+struct Run<'a>(&'a File, Range<u64>);
+
+impl Read for Run<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let most = usize::try_from(self.1.end - self.1.start).unwrap_or(usize::MAX).min(buffer.len());
+        self.0.read_at(&mut buffer[..most], self.1.start).inspect(|count| self.1.start += *count as u64)
+    }
+}
+
+pub(super) struct Sorted<'a> {
+    runs: Vec<BufReader<Run<'a>>>,
+    heads: BinaryHeap<Reverse<(Record, usize)>>,
+}
+
+impl Sorted<'_> {
+    /// The next record, and the place of a later one with the same key.
+    pub(super) fn next(&mut self) -> io::Result<Option<(Record, Option<Place>)>> {
+        let Some(Reverse((record, run))) = self.heads.pop() else { return Ok(None) };
+        self.advance(run)?;
+        let next = self.heads.peek().map(|Reverse((next, _))| next);
+        let repeated = next
+            .filter(|next| (next.object, &next.key) == (record.object, &record.key))
+            .map(|next| next.place);
+        Ok(Some((record, repeated)))
+    }
+
+    fn advance(&mut self, run: usize) -> io::Result<()> {
+        let input = &mut self.runs[run];
+        if input.fill_buf()?.is_empty() {
+            return Ok(());
+        }
+        let mut head = [[0; 8]; 5];
+        input.read_exact(head.as_flattened_mut())?;
+        let [object, line, column, key, row] = head.map(u64::from_le_bytes);
+        let [object, key, row] =
+            [object, key, row].map(|size| usize::try_from(size).expect("it was written from a usize"));
+        let mut record =
+            Record { object, key: vec![0; key], place: Place { line, column }, row: vec![0; row] };
+        input.read_exact(&mut record.key)?;
+        input.read_exact(&mut record.row)?;
+        self.heads.push(Reverse((record, run)));
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_that_repeats_in_another_run_is_found() {
+        let mut spool = Spool::new().unwrap();
+        for line in 0..=101_u64 {
+            let key = (line * 37 % 101).to_be_bytes().to_vec();
+            spool.push(Record { object: 0, key, place: Place { line, column: 1 }, row: vec![7; 9] }).unwrap();
+        }
+        assert!(spool.runs.len() > 5);
+        let mut sorted = spool.sorted().unwrap();
+        let all: Vec<_> = std::iter::from_fn(|| sorted.next().unwrap()).collect();
+        assert!(all.len() == 102 && all.is_sorted());
+        let repeats =
+            all.iter().filter_map(|(record, later)| Some((record.place.line, later.as_ref()?.line)));
+        assert_eq!(repeats.collect::<Vec<_>>(), [(0, 101)]);
+    }
+}

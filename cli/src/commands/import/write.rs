@@ -1,0 +1,138 @@
+//! Writes the checked rows of one object. A row that already shows is left alone, and nothing is deleted.
+
+use std::collections::BTreeMap;
+
+use rejoin::core::crdt::{
+    BoundedCounterView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,
+    MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
+};
+use rejoin::core::engine::WriteError;
+use rejoin::core::row::{DataError, Kind, WriteRows};
+use rejoin::{Commit, JobId, Result, Space, Terms, Value};
+use serde_json::json;
+
+use super::{Row, document};
+
+pub(super) struct Writer<'a> {
+    space: &'a Space,
+    path: &'a str,
+    kind: Kind,
+    force: bool,
+    /// For a list, by the hash of a value: how often the list had it, and how often the input has so far.
+    items: BTreeMap<OnceKey, (u64, u64)>,
+}
+
+fn hash(value: &Value) -> OnceKey {
+    OnceKey::new(&format!("import {}", json!(value)))
+}
+
+impl<'a> Writer<'a> {
+    pub(super) fn new(space: &'a Space, path: &'a str, kind: Kind, force: bool) -> Result<Self> {
+        let mut items = BTreeMap::<_, (u64, u64)>::new();
+        if kind == Kind::LIST {
+            space.list(path).values()?.iter().for_each(|value| items.entry(hash(value)).or_default().0 += 1);
+        }
+        Ok(Self { space, path, kind, force, items })
+    }
+
+    /// Writes rows as one transaction, which returns how many of them changed.
+    pub(super) fn write(&mut self, rows: Vec<Row>) -> Commit<usize> {
+        if let [Row::Document(json, texts)] = &rows[..] {
+            let changed = document::import(&self.space.document(self.path), json, texts.as_ref());
+            return self.space.batch(|_| changed.map(usize::from));
+        }
+        self.space.batch(|batch| {
+            let tx = batch.rows();
+            tx.force(self.force);
+            if self.kind == Kind::LIST {
+                let missing = rows.into_iter().filter_map(|row| self.missing_item(row)).collect();
+                return Ok(ListView::at(self.path)?.push_all_once(tx, missing)?);
+            }
+            rows.into_iter().map(|row| self.row(tx, row).map(usize::from)).sum()
+        })
+    }
+
+    /// The name of an item follows from its value, so two devices that import one file get one list.
+    fn missing_item(&mut self, row: Row) -> Option<(OnceKey, Value)> {
+        let Row::Plain(value) = row else { return None };
+        let key = hash(&value);
+        let (had, seen) = self.items.entry(key).or_default();
+        *seen += 1;
+        (seen > had).then(|| (key.act(*seen), value))
+    }
+
+    fn row(&self, tx: &mut impl WriteRows<Error = WriteError>, row: Row) -> Result<bool> {
+        let path = self.path;
+        match row {
+            Row::Entry(key, value) => {
+                let map = LwwMapView::at(path)?;
+                let shows = map.get(tx, key.clone())?.as_ref() == Some(&value)
+                    && map.expires(tx, key.clone())?.is_none();
+                self.unless(shows, || map.put(tx, key, value))
+            }
+            Row::Logged(place, value) => Ok(LogView::at(path)?.import(tx, place, &value)?),
+            Row::Job { id, value, stage, tries, trouble } => {
+                let id = JobId::from_bytes(&id).expect("it was an id");
+                Ok(QueueView::at(path)?.import(tx, &id, &value, (stage, tries, trouble.as_deref()))?)
+            }
+            Row::Plain(value) => self.plain(tx, value),
+            Row::Document(..) => unreachable!("a document is the only row of its object"),
+        }
+    }
+
+    fn plain(&self, tx: &mut impl WriteRows<Error = WriteError>, value: Value) -> Result<bool> {
+        let path = self.path;
+        match self.kind {
+            Kind::OR_SET => {
+                let set = OrSetView::at(path)?;
+                self.unless(set.contains(tx, value.clone())?, || set.insert(tx, value))
+            }
+            Kind::LWW_REGISTER => {
+                let register = LwwRegisterView::at(path)?;
+                self.unless(register.get(tx)?.as_ref() == Some(&value), || register.put(tx, value))
+            }
+            Kind::MV_REGISTER => {
+                let register = MvRegisterView::at(path)?;
+                self.unless(register.values(tx)?.first() == Some(&value), || register.put(tx, value))
+            }
+            Kind::FLAG => {
+                let (flag, on) = (FlagView::at(path)?, value == Value::Bool(true));
+                let exists = !tx.entries(&flag.object().row(&[])?)?.is_empty();
+                self.unless(exists && flag.is_enabled(tx)? == on, || {
+                    if on { flag.enable(tx) } else { flag.disable(tx) }
+                })
+            }
+            Kind::LOG => Ok(LogView::at(path)?.append(tx, value).map(|_| true)?),
+            Kind::QUEUE => Ok(QueueView::at(path)?.push(tx, value, &Terms::default()).map(|_| true)?),
+            _ => self.count_to(tx, value.as_i64().expect("it was checked")),
+        }
+    }
+
+    /// Adds the difference to a counter.
+    fn count_to(&self, tx: &mut impl WriteRows<Error = WriteError>, wanted: i64) -> Result<bool> {
+        if self.kind == Kind::G_COUNTER {
+            let counter = GCounterView::at(self.path)?;
+            let missing = wanted.unsigned_abs().saturating_sub(counter.value(tx)?);
+            return Ok(counter.add(tx, missing).map(|()| missing > 0)?);
+        }
+        if self.kind == Kind::BOUNDED_COUNTER {
+            let counter = BoundedCounterView::at(self.path)?;
+            let now = counter.value(tx)?;
+            let change =
+                if wanted < now { BoundedCounterView::decrement } else { BoundedCounterView::increment };
+            return Ok(change(&counter, tx, wanted.abs_diff(now)).map(|()| wanted != now)?);
+        }
+        let counter = PnCounterView::at(self.path)?;
+        let now = counter.value(tx)?;
+        let difference = wanted.checked_sub(now).ok_or(DataError::CounterFull)?;
+        // Under a key, so that two devices that import one file add once.
+        if !counter.add_once(tx, &OnceKey::new(&format!("import {now} {wanted}")), difference)? {
+            counter.add(tx, difference)?;
+        }
+        Ok(difference != 0)
+    }
+
+    fn unless(&self, shows: bool, write: impl FnOnce() -> Result<(), WriteError>) -> Result<bool> {
+        if shows && !self.force { Ok(false) } else { Ok(write().map(|()| true)?) }
+    }
+}

@@ -1,0 +1,185 @@
+//! The node's end of the socket.
+
+use std::fs::{File, Permissions};
+use std::io::{self, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rejoin::Node;
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
+use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::net::{UnixListener, UnixStream};
+use tokio::sync::mpsc;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::task::{JoinSet, block_in_place};
+
+use super::{Line, NAME, Question, REQUEST_BYTES, Way, write};
+use crate::commands::{self, Answer, Joiner, Part, Request, Said};
+use crate::failure::{Failure, talk};
+use crate::input::Mistake;
+
+/// Lines that wait for a slow client. Beyond them the command waits too.
+const LINES: usize = 4;
+
+type FromClient = BufReader<OwnedReadHalf>;
+
+/// Whether a client is the owner of this process, or may do everything anyway.
+fn may_ask(stream: &UnixStream) -> bool {
+    let own = rustix::process::geteuid().as_raw();
+    stream.peer_cred().is_ok_and(|asker| [own, 0].contains(&asker.uid()))
+}
+
+/// A node's end; the file goes when this is dropped.
+pub(crate) struct Socket {
+    listener: UnixListener,
+    place: PathBuf,
+}
+
+impl Socket {
+    /// Opens the socket. The caller holds the lock of the data directory, so an old socket is unused.
+    pub(crate) fn open(data: &Path) -> Result<Self, Failure> {
+        let place = data.join(NAME);
+        let cannot = |error| Failure::other(format!("cannot open the socket {}: {error}", place.display()));
+        match std::fs::remove_file(&place) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(cannot(error)),
+            _ => {}
+        }
+        let way = Way::to(data).map_err(cannot)?;
+        let listener = UnixListener::bind(way.socket()).map_err(cannot)?;
+        // Until then others may get in, and are turned away.
+        std::fs::set_permissions(&place, Permissions::from_mode(0o600)).map_err(cannot)?;
+        Ok(Self { listener, place })
+    }
+
+    /// Answers clients, for ever.
+    pub(crate) async fn serve(&self, node: &Node) {
+        loop {
+            match self.listener.accept().await {
+                Ok((stream, _)) if !may_ask(&stream) => drop(stream),
+                Ok((stream, _)) => {
+                    let node = node.clone();
+                    tokio::spawn(async move { converse(&node, stream).await });
+                }
+                Err(error) => {
+                    talk(&format!("the socket does not answer: {error}"));
+                    tokio::time::sleep(Duration::from_millis(200)).await;
+                }
+            }
+        }
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        // Gone already is what was wanted.
+        let _ = std::fs::remove_file(&self.place);
+    }
+}
+
+async fn converse(node: &Node, stream: UnixStream) -> io::Result<()> {
+    let (from_client, mut to_client) = stream.into_split();
+    let mut from_client = BufReader::new(from_client);
+    while !from_client.fill_buf().await?.is_empty() {
+        let (Question { args, input, stream, .. }, file) = match question(&mut from_client).await {
+            Ok(question) => question,
+            Err(failure) => return write(&mut to_client, &last(Err(failure))).await,
+        };
+        let line = match Request::parse(args, input) {
+            Ok(request) => {
+                relay(node, Request { file, ..request }, stream, (&mut from_client, &mut to_client)).await?
+            }
+            Err(failure) => last(Err(failure)),
+        };
+        write(&mut to_client, &Line { stream, ..line }).await?;
+    }
+    Ok(())
+}
+
+fn last(outcome: Result<u8, Failure>) -> Line {
+    let (code, error) =
+        outcome.map_or_else(|failure| (failure.code, Some(failure.words)), |code| (code, None));
+    Line { exit: Some(code), error, ..Line::default() }
+}
+
+async fn question(from: &mut FromClient) -> Result<(Question, Option<File>), Failure> {
+    let mut line = Vec::new();
+    from.take(REQUEST_BYTES).read_until(b'\n', &mut line).await.map_err(Mistake::from)?;
+    let question: Question = serde_json::from_slice(&line)
+        .map_err(|error| Failure::usage(format!("this is no request of one line of JSON: {error}")))?;
+    let Some(bytes) = question.file else { return Ok((question, None)) };
+    Ok((question, Some(receive(from, bytes).await.map_err(Mistake::from)?)))
+}
+
+async fn receive(from: &mut FromClient, bytes: u64) -> io::Result<File> {
+    let (mut file, mut from, mut buffer) = (tempfile::tempfile()?, from.take(bytes), vec![0; 64 * 1024]);
+    while from.limit() > 0 {
+        match from.read(&mut buffer).await? {
+            0 => return Err(io::ErrorKind::UnexpectedEof.into()),
+            count => file.write_all(&buffer[..count])?,
+        }
+    }
+    Ok(file)
+}
+
+/// Runs a command as a task of its own, sends its lines and returns the last. The task ends when the client goes away.
+async fn relay(
+    node: &Node,
+    request: Request,
+    stream: bool,
+    (from_client, to_client): (&mut FromClient, &mut OwnedWriteHalf),
+) -> io::Result<Line> {
+    // A script gets the answer in the line of the exit code, and may close its side after the request.
+    let mut out = Vec::new();
+    let is_live = stream || request.arguments.command.is_long();
+    let ((sender, mut lines), mut task) = (mpsc::channel(LINES), JoinSet::new());
+    task.spawn(answer(node.clone(), request, stream, sender));
+    loop {
+        tokio::select! {
+            biased;
+            line = lines.recv() => match line {
+                Some(line) if is_live || line.progress.is_some() => write(to_client, &line).await?,
+                Some(line) => out.extend(line.out),
+                None => return Ok(Line { out, ..last(task.join_next().await.expect("it was spawned")?) }),
+            },
+            more = from_client.fill_buf(), if is_live && from_client.buffer().is_empty() => if more?.is_empty() {
+                return Err(io::ErrorKind::UnexpectedEof.into());
+            },
+        }
+    }
+}
+
+async fn answer(
+    node: Node,
+    request: Request,
+    stream: bool,
+    lines: mpsc::Sender<Line>,
+) -> Result<u8, Failure> {
+    let (mut joiner, mut whole) = (Joiner::default(), String::new());
+    let mut show = |said| {
+        let mut line = Line::default();
+        match said {
+            Said::Value(value) => line.out.push(value),
+            Said::Note(words) => line.note = Some(words),
+            Said::Progress(now) => line.progress = Some(now),
+            Said::Part(part) if stream => line.part = Some(part),
+            Said::Part(Part::End) => {
+                let text = std::mem::take(&mut whole) + &joiner.text(Part::End);
+                line.out.push(serde_json::from_str(&text).expect("parts make one value"));
+            }
+            Said::Part(part) => {
+                whole += &joiner.text(part);
+                return true;
+            }
+        }
+        match lines.try_send(line) {
+            Err(TrySendError::Full(line)) if line.progress.is_none() => {
+                block_in_place(|| lines.blocking_send(line).is_ok())
+            }
+            _ => !lines.is_closed(),
+        }
+    };
+    let mut answer = Answer::new(&mut show);
+    commands::run(&node, &request, &mut answer).await?;
+    Ok(answer.exit())
+}

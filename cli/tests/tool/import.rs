@@ -1,0 +1,132 @@
+//! Files as people save them, and round trips of every kind.
+
+use serde_json::{Value, json};
+
+use crate::support::Home;
+
+const CSV: &str = "id,name,zip,area,big\n1,Zürich,08001,87.9,true\n2,\"Biel, \"\"BE\"\"\",2500,,false\n";
+
+#[test]
+fn one_table_reads_the_same_in_every_form() {
+    let home = Home::with_space("board");
+    let serving = home.serve(&[]);
+    let one = json!({ "id": 1, "name": "Zürich", "zip": "08001", "area": 87.9, "big": true });
+    let two = json!({ "id": 2, "name": "Biel, \"BE\"", "zip": "2500", "area": null, "big": false });
+    home.piped("import board/m - --key id", CSV).fine();
+    assert_eq!(home.ask("export board/m"), json!({ "1": one, "2": two }));
+    let with = |separator: &str| CSV.replace(',', separator).replace(&format!("Biel{separator}"), "Biel,");
+    let texts = [
+        format!("\u{feff}{}", CSV.replace('\n', "\r\n")),
+        CSV.replace('\n', "\r"),
+        format!(
+            "sep=;\nCities, 2026;;\n\n{};;;;\n",
+            with(";").replace("87.9", "87,9").replace("true", "TRUE")
+        ),
+        CSV.replace('\n', ",,\n"),
+        with(", "),
+        with("|"),
+        format!("{one}\r\n\r\n{two}"),
+        format!("{one:#}\n{two:#}"),
+        format!("\u{feff}{:#}", json!([one, two])),
+    ];
+    let encoded = [
+        format!("\u{feff}{}", with("\t")).encode_utf16().flat_map(u16::to_le_bytes).collect(),
+        CSV.encode_utf16().flat_map(u16::to_be_bytes).collect(),
+        CSV.chars().map(|letter| u8::try_from(letter).expect("Latin-1")).collect(),
+    ];
+    for bytes in texts.map(String::into_bytes).into_iter().chain(encoded) {
+        home.piped("import board/m - --key id", bytes).noted("2 rows, 0 changed");
+    }
+    home.piped("import board/m - --key id", one.to_string()).noted("1 row, 0 changed");
+    home.piped("import board/n - --key id", "id;n\na;1.234\n").noted("decimals or thousands");
+    home.piped("import board/n - --text --encoding cp1251", b"key,value\n\xcc\xe8\xf0,5\n").fine();
+    assert_eq!(home.ask("export board/n"), json!({ "a": { "id": "a", "n": "1.234" }, "Мир": "5" }));
+    serving.stop();
+}
+
+#[test]
+fn a_mistake_is_named_by_its_place_and_nothing_is_written() {
+    let home = Home::with_space("board");
+    let cases: [(&str, &[u8], &str); 14] = [
+        ("", "{\n \"a\": 1,\n \"ü\": [1 2]\n}".as_bytes(), "line 3 column 10: expected `,` or `]`"),
+        ("", b"{\"a\": 1,\n \"b\": 2,\n}", "line 2 column 8: trailing comma"),
+        ("", b"{\"a\": 1,\n \"b\": 2", "line 2 column 8: the input ends early"),
+        ("", b"{\"a\": 1,\n \"a\": 2}", "line 2 column 2: the key \"a\" was already at line 1"),
+        ("", b"{\"key\":17,\"value\":1}\n{\"key\":\"17\",\"value\":1}", "--last-wins"),
+        ("", b"id,n\n1,2\n", "needs --key COLUMN; line 1 has: id, n"),
+        (" --key id", b"{\"id\":1}\n{\"n\":2}", "line 2 column 1: this record has no `id`"),
+        (
+            " --key id",
+            b"id,n\r\n\r\n1,\"a\r\nb\"\r\n1,c\r\n",
+            "line 5 column 1: the key \"1\" was already at line 3",
+        ),
+        (" --key id", b"id,n\n1,\"open\n2,b\n", "line 2 column 3: this quote is not closed"),
+        (" --key id", b"id,n\n1,a,b\n", "line 2 column 3: the header has no name"),
+        (" --key id", b"id,n\n1,a\n2", "line 3 column 2: the row ends before `n`"),
+        (" --key id", b"id,n,n\n1,a,b\n", "two columns are named `n`"),
+        (" --key id", b"id,n\n1,\xcc\xee\xf1\xea\xe2\xe0\n", "line 2 column 3: this is not UTF-8"),
+        (" --key id", b"PK\x03\x04", "save it as CSV"),
+    ];
+    for (flags, bytes, words) in cases {
+        home.piped(&format!("import board/m -{flags}"), bytes).refused(1, words);
+    }
+    assert_eq!(home.ask("ls board"), json!([]));
+    assert_eq!(home.piped("import board/m - --last-wins", "{\"a\":1,\"a\":3,\"a\":2}").fine(), "1\n");
+    assert_eq!(home.ask("export board/m"), json!({ "a": 2 }));
+}
+
+/// Leaves out what belongs to the importing device: authors, and the time of a job.
+fn unsigned(mut value: Value) -> Value {
+    if let Some(fields) = value.as_object_mut() {
+        let is_job = fields.contains_key("stage");
+        fields.retain(|name, _| name != "author" && !(is_job && name == "time"));
+        fields.values_mut().for_each(|field| *field = unsigned(field.take()));
+    }
+    value.as_array_mut().into_iter().flatten().for_each(|item| *item = unsigned(item.take()));
+    value
+}
+
+#[test]
+fn import_takes_what_export_writes_for_every_kind() {
+    let home = Home::with_space("board");
+    let serving = home.serve(&[]);
+    let objects = json!([
+        { "path": "a", "kind": "bounded-counter", "value": 9 },
+        { "path": "b", "kind": "counter", "value": -2 },
+        { "path": "c", "kind": "doc", "texts": ["l/0/t", "x~1y/t"], "value": { "l": [{ "t": "in a list" }], "s": "plain", "x/y": { "t": "text" } } },
+        { "path": "d", "kind": "flag", "value": false },
+        { "path": "e", "kind": "growing-counter", "value": 4 },
+        { "path": "f", "kind": "list", "value": ["b", "a", "b"] },
+        { "path": "g", "kind": "map", "value": [{ "key": 1, "value": {} }, { "key": "a", "value": [] }] },
+        { "path": "h", "kind": "map", "value": [{ "key": "key", "value": 1 }, { "key": "value", "value": 2 }] },
+        { "path": "i", "kind": "map", "value": { "$time": { "$time": 5 } } },
+        { "path": "j", "kind": "multi-register", "value": ["x"] },
+        { "path": "k", "kind": "register", "value": "title" },
+        { "path": "l", "kind": "set", "value": [7, "red"] },
+    ]);
+    home.piped("import board -", objects.to_string()).fine();
+    assert_eq!(home.line("export board").fine(), format!("{objects:#}\n"));
+    home.ask("log append board/m begun");
+    let job = home.line("queue push board/n mail").fine();
+    for line in [
+        "queue take board/n",
+        &format!("queue fail board/n {} --for-good", job.trim()),
+        "new whole",
+        "new single",
+    ] {
+        home.ask(line);
+    }
+    let all = home.ask("export board");
+    home.piped("import whole -", all.to_string()).fine();
+    assert_eq!(unsigned(home.ask("export whole")), unsigned(all.clone()));
+    for space in ["board", "whole"] {
+        home.piped(&format!("import {space} -"), all.to_string()).noted("19 rows, 0 changed");
+    }
+    for (path, object) in ('a'..).zip(all.as_array().expect("a list")) {
+        let text = home.line(&format!("export board/{path}")).fine();
+        home.piped(&format!("import board/{path} -"), &text).noted(", 0 changed");
+        assert_eq!(home.piped(&format!("import single/{path} -"), &text).code, 0, "{object}");
+        assert_eq!(unsigned(home.ask(&format!("export single/{path}"))), unsigned(object["value"].clone()));
+    }
+    serving.stop();
+}

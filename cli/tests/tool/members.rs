@@ -1,0 +1,130 @@
+//! A closed space over time: quotas, angry members, leaving, and who changed what.
+
+use std::time::UNIX_EPOCH;
+
+use serde_json::{Value, json};
+
+use crate::support::{Home, Pair, deletions, rows, wait_for};
+
+fn member(home: &Home, name: &str) -> Value {
+    let members = home.ask("members board");
+    members.as_array().expect("a list").iter().find(|it| it["name"] == name).cloned().unwrap_or_default()
+}
+
+/// A quota let ten times its size in, then shut the member out for days although it had deleted everything.
+fn a_quota_holds(log_bytes: &str) {
+    let Pair { ada, bo, serving } = &Pair::closed();
+    ada.ask("quota board bo 100KB");
+    let running = bo.serve_in(&[("REJOIN_LOG_BYTES", log_bytes)], &[]);
+    bo.piped("import board/m -", rows(0..200, 5000)).fine();
+    wait_for("the refusal", || {
+        ada.line("status").fine().contains("bo has to wait: its changes exceed its quota")
+    });
+    assert_eq!(member(ada, "bo")["used"], 0);
+    assert!(bo.line("status").fine().contains("over its quota"));
+    bo.run(&["sync", "board", &serving.address]).refused(1, "over its quota");
+    ada.ask("register put board/r news --confirm 1 --within 50");
+    bo.piped("batch board --confirm 1 --within 50", deletions(0..190)).fine();
+    assert!((50_000..51_000).contains(&member(ada, "bo")["used"].as_u64().expect("bytes")));
+    bo.piped("import board/m -", rows(0..12, 5000)).fine();
+    wait_for("the next refusal", || ada.line("peers").fine().contains("quota"));
+    ada.ask("quota board bo 1MB");
+    wait_for("the rest", || ada.ask("spaces") == bo.ask("spaces"));
+    running.stop();
+}
+
+#[test]
+fn deltas_beyond_a_quota_wait_until_they_fit() {
+    a_quota_holds("8000000");
+}
+
+#[test]
+fn a_snapshot_beyond_a_quota_waits_until_it_fits() {
+    a_quota_holds("0");
+}
+
+#[test]
+fn revoking_as_of_a_time_takes_deletions_back() {
+    let pair @ Pair { ada, bo, .. } = &Pair::closed();
+    let cy = Home::empty();
+    cy.ask(&format!("join --within 60 {}", ada.line("ticket board").fine()));
+    ada.piped("import board/m -", rows(0..500, 5)).fine();
+    let token = ada.line("token board").fine();
+    bo.ask("set add board/s before");
+    pair.meet().fine();
+    let time = UNIX_EPOCH.elapsed().expect("a clock").as_millis();
+    bo.piped("batch board", deletions(0..300)).fine();
+    bo.ask("set add board/s after");
+    pair.meet().fine();
+    for (flags, objects) in [
+        (String::new(), "200\ns\tset\t2"),
+        (format!(" --as-of {}", token.trim()), "500"),
+        (format!(" --as-of {time}"), "500\ns\tset\t1"),
+    ] {
+        ada.ask(&format!("revoke board bo{flags}"));
+        cy.json(&["sync", "board", &pair.serving.address]);
+        assert_eq!(cy.line("ls board").fine(), format!("m\tmap\t{objects}\n"), "{flags}");
+    }
+
+    ada.ask("undo board --keep 9");
+    ada.ask("register put board/r 1");
+    assert!(
+        !ada.line("status").fine().contains(" bo,")
+            && !ada.line("explain board/r").fine().contains("bo lacks")
+    );
+    assert!(ada.line("peers").fine().contains("removed from the space\tbo"));
+    pair.meet().refused(1, "was removed");
+    assert!(bo.line("status").fine().contains("this device was removed"));
+
+    assert!(
+        ada.line("adopt board bo --preview")
+            .noted("writes 1 row and deletes 300")
+            .contains("write\ts\tafter")
+    );
+    assert_eq!(ada.line("adopt board bo --no-deletions").noted("undo history of 1 change"), "1\n");
+    assert_eq!(ada.ask("ls board")[0]["rows"], 500);
+}
+
+#[test]
+fn a_member_that_left_offline_can_send_its_removal_later() {
+    for (first, rows) in [("leave board", 1), ("revoke board bo", 0)] {
+        let Pair { ada, bo, serving } = &Pair::closed();
+        bo.ask("register put board/r last");
+        bo.line(first).noted("leave board --tell ADDRESS");
+        bo.json(&["leave", "board", "--tell", &serving.address]);
+        assert_eq!((member(ada, "bo"), &ada.ask("spaces")[0]["rows"]), (Value::Null, &json!(rows)));
+    }
+}
+
+#[test]
+fn answers_name_members_and_invitations_can_be_cancelled() {
+    let pair @ Pair { ada, bo, .. } = &Pair::closed();
+    for line in ["log append board/g hello", "map put board/m k 1", "map rm board/m k"] {
+        bo.ask(line);
+    }
+    bo.line("rename board here Eve").refused(1, "may not");
+    bo.ask(&format!(
+        "map put board/rejoin/names {} Eve",
+        member(bo, "here")["device"].as_str().expect("a key")
+    ));
+    ada.ask("rename board bo Bodo");
+    pair.meet().fine();
+    assert_eq!(
+        (member(ada, "Eve"), &member(bo, "Bodo")["device"]),
+        (Value::Null, &ada.ask("peers")[0]["device"])
+    );
+    assert!(ada.line("log ls board/g").fine().ends_with("\tBodo\thello\n"));
+    assert!(ada.line("feed board --since yesterday").fine().contains("m\tk\t1\t-\tBodo\t1"));
+    ada.ask("map put board/m early 1");
+    let time = UNIX_EPOCH.elapsed().expect("a clock").as_millis() + 1;
+    ada.ask("diff Bodo");
+    ada.ask("map put board/m late 1");
+    assert!(ada.line(&format!("feed board --since {time}")).fine().starts_with("m\tlate\t-\t1\there\t"));
+
+    let ticket = ada.line("ticket board --role read").fine();
+    assert_eq!(ada.ask("invitations board")[0]["role"], "read");
+    assert_eq!(ada.ask(&format!("invitations board --cancel {ticket}")), json!([]));
+    let late = Home::empty();
+    assert_eq!(late.run(&["join", &ticket, "--within", "0"]).code, 3);
+    late.refused(&["sync", "board", &pair.serving.address], 1, "invitation");
+}
