@@ -138,6 +138,20 @@ impl<V: View> At<V> {
         Ok((value.expect("it was run, and did not fail"), written))
     }
 
+    /// Writes a value. With `force`, that counts even if the value is already there.
+    pub fn put(
+        &self,
+        force: bool,
+        mut act: impl FnMut(&V, &mut Transaction<'_, Storage>) -> std::result::Result<(), WriteError>,
+    ) -> Result<Written> {
+        write(&self.space, self.view.object(), &mut |tx| {
+            tx.force(force);
+            let outcome = act(&self.view, tx);
+            tx.force(false);
+            outcome
+        })
+    }
+
     /// Reads what shows now: in the transaction that is open, if one is.
     pub fn read<T>(
         &self,

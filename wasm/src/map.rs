@@ -19,14 +19,13 @@ pub struct LwwMap(pub(crate) At<LwwMapView>);
 #[wasm_bindgen]
 impl LwwMap {
     /// Sets the value of a key; for so many milliseconds, if they are given.
-    pub fn put(&self, key: &JsValue, value: &JsValue, lives: Option<f64>) -> Result<Written> {
+    pub fn put(&self, key: &JsValue, value: &JsValue, lives: Option<f64>, force: bool) -> Result<Written> {
         let (key, value) = (from_js(key)?, from_js(value)?);
         let lives = lasting(lives)?;
-        let written = self.0.write(|view, tx| match lives {
+        self.0.put(force, |view, tx| match lives {
             Some(lives) => view.put_for(tx, key.clone(), value.clone(), lives),
             None => view.put(tx, key.clone(), value.clone()),
-        });
-        written.map(|((), written)| written)
+        })
     }
 
     /// Removes a key.

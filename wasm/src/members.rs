@@ -1,9 +1,11 @@
 //! Closed spaces: who may do what.
 
+use std::time::UNIX_EPOCH;
+
 use js_sys::{Array, Promise, Uint8Array};
 use rejoin::core::DeviceKey;
 use rejoin::core::id::parse_hex;
-use rejoin::{Error, Role};
+use rejoin::{Adoptable, Error, Invitation, Role};
 use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::wasm_bindgen;
 
@@ -11,7 +13,8 @@ use crate::at;
 use crate::error::{Result, fail, promise, thrown};
 use crate::node::Node;
 use crate::space::Space;
-use crate::written::time;
+use crate::value::array;
+use crate::written::{Written, time};
 
 fn device(text: &str) -> Result<DeviceKey> {
     parse_hex(text)
@@ -69,12 +72,52 @@ impl Space {
         })
     }
 
-    /// Removes a member, and whom it let in.
+    /// Removes a member and those it let in. With a time in milliseconds since 1970, revokes their changes after it.
     #[wasm_bindgen(js_name = removeMember)]
-    pub fn remove_member(&self, member: String) -> Promise {
+    pub fn remove_member(&self, member: String, as_of: Option<f64>) -> Promise {
         let space = self.0.clone();
         promise(async move {
-            space.remove_member(&device(&member)?).await.map_err(thrown).map(|()| JsValue::UNDEFINED)
+            let device = device(&member)?;
+            let removed = match as_of {
+                Some(millis) => {
+                    let version = space.version_as_of(UNIX_EPOCH + time(millis)?).map_err(thrown)?;
+                    space.remove_member_as_of(&device, &version).await.map(drop)
+                }
+                None => space.remove_member(&device).await,
+            };
+            removed.map_err(thrown).map(|()| JsValue::UNDEFINED)
+        })
+    }
+
+    /// Gives a member another name.
+    #[wasm_bindgen(js_name = renameMember)]
+    pub fn rename_member(&self, member: &str, name: &str) -> Result<Written> {
+        at::outside(&self.0)?;
+        Written::of(self.0.rename_member(&device(member)?, name))
+    }
+
+    /// The bytes that count against a member's quota.
+    pub fn used(&self, member: &str) -> Result<f64> {
+        at::outside(&self.0)?;
+        Ok(self.0.usage().map_err(thrown)?.get(&device(member)?).map_or(0.0, |bytes| *bytes as f64))
+    }
+
+    /// The invitations that can still be used.
+    #[wasm_bindgen(unchecked_return_type = "[id: string, role: string, expires: number][]")]
+    pub fn invitations(&self) -> Result<Array> {
+        at::outside(&self.0)?;
+        let row = |it: Invitation| {
+            Array::of3(&it.id.to_string().into(), &it.role.to_string().into(), &(it.until_ms as f64).into())
+        };
+        Ok(self.0.invitations().into_iter().map(row).collect())
+    }
+
+    /// Cancels an invitation.
+    #[wasm_bindgen(js_name = cancelInvitation)]
+    pub fn cancel_invitation(&self, id: String) -> Promise {
+        let space = self.0.clone();
+        promise(async move {
+            space.cancel_invitation(&device(&id)?).await.map_err(thrown).map(|()| JsValue::UNDEFINED)
         })
     }
 
@@ -88,10 +131,19 @@ impl Space {
         })
     }
 
-    /// Writes anew what a removed device wrote that counts no more; says how many rows it were.
-    pub fn adopt(&self, member: &str) -> Result<usize> {
+    /// Writes a removed member's revoked changes again, and returns the number of rows.
+    pub fn adopt(&self, member: &str, deletions: bool) -> Result<usize> {
         at::outside(&self.0)?;
-        self.0.adopt(&device(member)?).detach().map_err(thrown)
+        let adopt = if deletions { rejoin::Space::adopt } else { rejoin::Space::adopt_without_deletions };
+        adopt(&self.0, &device(member)?).detach().map_err(thrown)
+    }
+
+    /// The rows that `adopt` would write or delete.
+    #[wasm_bindgen(unchecked_return_type = "[path: string, key: unknown, isDeletion: boolean][]")]
+    pub fn adoptable(&self, member: &str) -> Result<Array> {
+        at::outside(&self.0)?;
+        let row = |it: Adoptable| array(&[it.path.into(), it.key.into(), it.is_deletion.into()]);
+        Ok(self.0.adoptable(&device(member)?).map_err(thrown)?.into_iter().map(row).collect())
     }
 
     /// Waits until a closed space has let this device in.

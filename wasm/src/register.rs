@@ -17,9 +17,9 @@ pub struct Register(pub(crate) At<LwwRegisterView>);
 #[wasm_bindgen]
 impl Register {
     /// Sets it.
-    pub fn put(&self, value: &JsValue) -> Result<Written> {
+    pub fn put(&self, value: &JsValue, force: bool) -> Result<Written> {
         let value = from_js(value)?;
-        self.0.write(|view, tx| view.put(tx, value.clone())).map(|((), written)| written)
+        self.0.put(force, |view, tx| view.put(tx, value.clone()))
     }
 
     /// The value; undefined when none was set.

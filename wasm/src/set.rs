@@ -19,14 +19,13 @@ pub struct OrSet(pub(crate) At<OrSetView>);
 #[wasm_bindgen]
 impl OrSet {
     /// Puts an element in; for so many milliseconds, if they are given.
-    pub fn insert(&self, element: &JsValue, lives: Option<f64>) -> Result<Written> {
+    pub fn insert(&self, element: &JsValue, lives: Option<f64>, force: bool) -> Result<Written> {
         let element = from_js(element)?;
         let lives = lasting(lives)?;
-        let written = self.0.write(|view, tx| match lives {
+        self.0.put(force, |view, tx| match lives {
             Some(lives) => view.insert_for(tx, element.clone(), lives),
             None => view.insert(tx, element.clone()),
-        });
-        written.map(|((), written)| written)
+        })
     }
 
     /// Takes an element out.

@@ -55,6 +55,13 @@ impl Document {
         self.write(|loaded, tx| loaded.update_text(tx, path, &new))
     }
 
+    /// Creates a text with a starter content, unless something is at the path.
+    #[wasm_bindgen(js_name = seedText)]
+    pub fn seed_text(&mut self, path: &str, starter: &JsValue) -> Result<()> {
+        let starter = text(starter)?;
+        self.write(|loaded, tx| loaded.seed_text(tx, path, &starter))
+    }
+
     /// Marks what lies between two places of a text; `grows` says at which edges what is written later is marked too.
     pub fn mark(
         &mut self,

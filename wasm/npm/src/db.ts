@@ -21,6 +21,8 @@ export type OpenOptions = {
   | {
       /** A folder, in Node: what is awaited is in its files, and synced. */
       readonly path: string;
+      /** Goes on although `device.key` was lost or replaced. The old key's rights in closed spaces do not carry over. */
+      readonly acceptKey?: boolean;
     }
   | ({
       /** In a page: the name of a database of the browser, which all its tabs share. */
@@ -160,8 +162,9 @@ async function loaded(schema: Schema): Promise<void> {
 
 /** Opens the database of this device. Loads the module the first time. */
 export async function open(options: OpenOptions): Promise<Db> {
-  const { path, name, volatile, device: called, ...more } = (options ?? {}) as {
+  const { path, acceptKey, name, volatile, device: called, ...more } = (options ?? {}) as {
     path?: unknown;
+    acceptKey?: unknown;
     name?: unknown;
     volatile?: unknown;
     device?: string;
@@ -169,7 +172,7 @@ export async function open(options: OpenOptions): Promise<Db> {
   const reach = reachOf(more);
   if (typeof name === "string") return new Db(await openNamed(name, reach, called));
   if (typeof path === "string") {
-    const storage = await openFolder(path);
+    const storage = await openFolder(path, acceptKey === true);
     try {
       return new Db(await openStore({ storage, reach, called }));
     } catch (error) {

@@ -3,6 +3,7 @@ import { RejoinError } from "./errors.js";
 import type * as raw from "./glue.js";
 import type { Keeping } from "./home.js";
 import { Source } from "./readable.js";
+import { updated } from "./update.js";
 
 /** The space of a handle: it is told what was written, and knows who keeps it and how much of others is shown. */
 export interface Owner {
@@ -60,10 +61,16 @@ export interface Lives {
   ttl?: number;
 }
 
+/** Writing a value that is already there changes nothing, unless it is forced. */
+export interface Forced {
+  /** Write it anyway, so that it beats earlier edits and removals that this device has not received yet. */
+  force?: boolean;
+}
+
 /** Elements without an order of their own: of an insertion and a removal at the same time the insertion stays. */
 export class OrSet<T> extends Handle<raw.OrSet, readonly T[]> {
-  add(element: T, { ttl }: Lives = {}): Commit {
-    return this.wrote(this.raw.insert(element, ttl), undefined);
+  add(element: T, { ttl, force = false }: Lives & Forced = {}): Commit {
+    return this.wrote(this.raw.insert(element, ttl, force), undefined);
   }
 
   delete(element: T): Commit {
@@ -79,15 +86,19 @@ export class OrSet<T> extends Handle<raw.OrSet, readonly T[]> {
   }
 }
 
-/** Values by keys: of two written at the same time the later one stays. */
+/** Values by keys: of two written at the same time the later one stays. `17` and `"17"` are one key. */
 export class LwwMap<T, K extends string | number = string> extends Handle<raw.LwwMap, ReadonlyMap<K, T>> {
-  set(key: K, value: T, { ttl }: Lives = {}): Commit {
-    return this.wrote(this.raw.put(key, value, ttl), undefined);
+  /** Replaces the whole value. `update` keeps the fields that this version of the app does not know. */
+  set(key: K, value: T, { ttl, force = false }: Lives & Forced = {}): Commit {
+    return this.wrote(this.raw.put(key, value, ttl, force), undefined);
   }
 
-  /** Sets a key to what the function makes of its value. What others write meanwhile is not seen. */
+  /**
+   * Sets a key to what the function makes of its value. Fields that the function neither reads nor returns stay; `undefined` removes
+   * one. It is no merge: of two updates made apart, the later wins whole.
+   */
   update(key: K, change: (value: T | undefined) => T): Commit {
-    return this.set(key, change(this.get(key)));
+    return this.set(key, updated(this.get(key), change));
   }
 
   delete(key: K): Commit {
@@ -118,8 +129,13 @@ export class Register<T, Shown = T> extends Handle<raw.Register, Shown> {
     this.#initial = initial;
   }
 
-  set(value: T): Commit {
-    return this.wrote(this.raw.put(value), undefined);
+  set(value: T, { force = false }: Forced = {}): Commit {
+    return this.wrote(this.raw.put(value, force), undefined);
+  }
+
+  /** Changes the value and keeps unknown fields, as {@link LwwMap.update} does. */
+  update(change: (value: Shown) => T): Commit {
+    return this.set(updated(structuredClone(this.read()), change));
   }
 
   /** The values that other devices set at the same time as the one that shows. */
@@ -153,6 +169,13 @@ export class List<T> extends Handle<raw.List, readonly Item<T>[]> {
 
   set(id: string, value: T): Commit {
     return this.wrote(this.raw.set(id, value), undefined);
+  }
+
+  /** Changes an item and keeps unknown fields, as {@link LwwMap.update} does. */
+  update(id: string, change: (value: T) => T): Commit {
+    const item = this.read().find((it) => it.id === id);
+    if (item === undefined) throw new RejoinError("DATA", "the list has no such item");
+    return this.set(id, updated(item.value, change));
   }
 
   /** Moves an item to a place; to the end, if that is further. */

@@ -34,7 +34,8 @@ export interface Keeping {
   ticket(): Promise<string>;
   invite(role: string, within: number): Promise<string>;
   /** Removes a member. */
-  remove(device: string): Promise<void>;
+  remove(device: string, asOf: number | undefined): Promise<void>;
+  cancel(invitation: string): Promise<void>;
   limit(device: string, bytes: number | undefined): Promise<void>;
   /** Says something to whoever is here. */
   say(said: Said): void;
@@ -132,7 +133,8 @@ export class Store implements Home {
       saved: () => space.saved(),
       ticket: () => whole().then(() => space.ticket()),
       invite: (role, within) => this.#kept(space, () => space.invite(role, within)),
-      remove: (device) => this.#kept(space, () => space.removeMember(device)),
+      remove: (device, asOf) => this.#kept(space, () => space.removeMember(device, asOf)),
+      cancel: (invitation) => this.#kept(space, () => space.cancelInvitation(invitation)),
       limit: (device, bytes) => this.#kept(space, () => space.limitMember(device, bytes)),
       say: (said) => this.say(space, "", said),
       standing: () => standing(space),

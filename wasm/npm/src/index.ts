@@ -1,8 +1,8 @@
 /** Offline-first sync: the same data on every device. See the README. */
 export { Commit, type Quorum } from "./commit.js";
 export { RejoinError, type Code } from "./errors.js";
-export { Counter, List, Log, LwwMap, OrSet, Register, type Item, type Line, type Lives } from "./handles.js";
-export { Members, type Member, type Role } from "./members.js";
+export { Counter, List, Log, LwwMap, OrSet, Register, type Forced, type Item, type Line, type Lives } from "./handles.js";
+export { Members, type Invitation, type Member, type Role } from "./members.js";
 export type { Dialled } from "./network/glue.js";
 export { type Reach } from "./network.js";
 export { type Readable } from "./readable.js";

@@ -10,12 +10,19 @@ export type Role = "read" | "write" | "admin";
 export interface Member {
   readonly device: string;
   readonly role: Role;
-  /** What it was called when it was let in. */
+  /** Its name when it was let in, unless it was renamed. */
   readonly name: string;
   /** Who let it in; nobody did the owner. */
   readonly by: string | undefined;
   /** How many bytes of what the space holds may be its own; `undefined` for as many as it likes. */
   readonly quota: number | undefined;
+}
+
+/** An invitation that was neither used nor cancelled. */
+export interface Invitation {
+  readonly id: string;
+  readonly role: Role;
+  readonly expires: Date;
 }
 
 /** Who may do what in a closed space. An open one has no members: whoever has its ticket may write. */
@@ -41,27 +48,50 @@ export class Members extends Source<readonly Member[]> {
     return this.keeping.invite(role, within);
   }
 
-  /**
-   * Removes a member, and all whom it let in. What this device has of theirs stays; what they wrote beside counts nowhere, unless
-   * somebody adopts it.
-   */
-  async remove(device: string): Promise<void> {
-    await this.keeping.remove(device);
+  /** The invitations that can still be used. */
+  invitations(): readonly Invitation[] {
+    return this.raw.invitations().map(([id, role, expires]) => ({ id, role: role as Role, expires: new Date(expires) }));
+  }
+
+  /** Cancels an invitation, by its id. */
+  cancel(invitation: string): Promise<void> {
+    return this.keeping.cancel(invitation);
+  }
+
+  /** Gives a member another name. Admins may rename any member, and writers themselves. */
+  async rename(device: string, name: string): Promise<void> {
+    await this.keeping.kept(this.raw.renameMember(device, name));
     this.changed();
   }
 
   /**
-   * Says how many bytes of what the space holds may be a member's own; `undefined` for as many as it likes. Whoever has more is heard
-   * slowly: every device takes in as much of it in a day as it may have.
+   * Removes a member and those it let in. Their changes that this device holds stay, except those after `asOf`. All their other
+   * changes are revoked, unless a member adopts them.
    */
+  async remove(device: string, { asOf }: { asOf?: Date } = {}): Promise<void> {
+    await this.keeping.remove(device, asOf?.getTime());
+    this.changed();
+  }
+
+  /** The bytes that count against a member's quota. Reads all rows. */
+  used(device: string): number {
+    return this.raw.used(device);
+  }
+
+  /** Sets a member's storage quota in bytes; `undefined` removes it. Other devices hold back changes that would exceed it. */
   async limit(device: string, bytes: number | undefined): Promise<void> {
     await this.keeping.limit(device, bytes);
     this.changed();
   }
 
-  /** Writes anew what a removed device wrote that counts no more, as far as it has come here; says how many rows it were. */
-  adopt(device: string): number {
-    return this.raw.adopt(device);
+  /** The rows that `adopt` would write or delete. */
+  adoptable(device: string): readonly { readonly path: string; readonly key: unknown; readonly isDeletion: boolean }[] {
+    return this.raw.adoptable(device).map(([path, key, isDeletion]) => ({ path, key, isDeletion }));
+  }
+
+  /** Writes a removed member's revoked changes again, and returns the number of rows. **It ends this device's undo history.** */
+  adopt(device: string, { deletions = true }: { deletions?: boolean } = {}): number {
+    return this.raw.adopt(device, deletions);
   }
 
   /** Waits until the space has let this device in; `NOT_LET_IN` says why not after `timeout` milliseconds. It goes on being tried. */

@@ -185,7 +185,9 @@ export class Owner {
       case "invite":
         return this.#keeping(question[1]).invite(question[2], question[3]);
       case "remove":
-        return void (await this.#keeping(question[1]).remove(question[2]));
+        return void (await this.#keeping(question[1]).remove(question[2], question[3]));
+      case "cancel":
+        return void (await this.#keeping(question[1]).cancel(question[2]));
       case "limit":
         return void (await this.#keeping(question[1]).limit(question[2], question[3]));
       case "confirmed":

@@ -354,6 +354,7 @@ export class Space {
   #changed(paths: readonly string[] | null): void {
     const sources = paths === null ? this.#all() : paths.flatMap((path) => [...(this.#sources.get(path)?.values() ?? [])]);
     for (const source of sources) source.changed();
+    if (paths?.includes("rejoin/names")) this.members.changed();
     this.#status.changed();
   }
 

@@ -1,5 +1,6 @@
 /**
- * A folder: `device.key`, the secret of the device; `lock.N`, which says who has it open; and a file for each space, to which
+ * A folder: `device.key`, the secret of the device; `device.check`, its SHA-256;
+ * `lock.N`, which says who has it open; and a file for each space, to which
  * entries are appended and synced. An entry is its length (4 bytes, little endian), the same with every bit turned, eight bytes of
  * SHA-256 over the rest, a byte that says what it is, and its content.
  */
@@ -261,29 +262,42 @@ class Folder implements Storage {
   }
 }
 
-async function secret(folder: string): Promise<Uint8Array> {
-  const path = join(folder, "device.key");
-  const there = await readFile(path).catch((error: { code?: string }) => {
+function readIfThere(path: string): Promise<Buffer | undefined> {
+  return readFile(path).catch((error: { code?: string }) => {
     if (error.code === "ENOENT") return undefined;
     throw error;
   });
-  if (there !== undefined) {
-    if (there.length === 32) return there;
+}
+
+/** Reads the device key. A new or different key is accepted only while there is no space, or with `acceptKey`. */
+async function secret(folder: string, acceptKey: boolean): Promise<Uint8Array> {
+  const path = join(folder, "device.key");
+  const [there, stored] = await Promise.all([path, join(folder, "device.check")].map(readIfThere));
+  if (there !== undefined && there.length !== 32) {
     throw new RejoinError("STORAGE", `${path} is no device key: it has to hold 32 bytes, and holds ${there.length}; restore it from a copy`);
   }
-  const seed = randomBytes(32);
-  await writeWhole(folder, "device.key", seed, 0o600);
+  const seed = there ?? randomBytes(32);
+  const check = createHash("sha256").update(seed).digest();
+  if (stored?.equals(check)) return seed;
+  const isLost = there === undefined || stored !== undefined;
+  if (isLost && !acceptKey && (await readdir(folder)).some((name) => name.endsWith(ENDING))) {
+    const advice = "put your copy of this file back. `acceptKey: true` goes on without the old key's rights in closed spaces";
+    throw new RejoinError("STORAGE", `the device key ${path} is ${there === undefined ? "missing" : "damaged or replaced"}: ${advice}`);
+  }
+  if (there === undefined) await writeWhole(folder, "device.key", seed, 0o600);
+  // Release 0.1.0 wrote no checksum. After a full disk, the next opening writes it.
+  await writeWhole(folder, "device.check", check, 0o600).catch(() => {});
   return seed;
 }
 
 /** Opens a folder, or makes one. */
-export async function openFolder(folder: string): Promise<Storage> {
+export async function openFolder(folder: string, acceptKey = false): Promise<Storage> {
   // Wherever the process goes.
   const path = resolve(folder);
   await mkdir(path, { recursive: true });
   const lock = await Lock.take(path);
   try {
-    const seed = await secret(path);
+    const seed = await secret(path, acceptKey);
     // A copy has another inode or another time of birth.
     const { dev, ino, birthtimeNs } = await stat(join(path, "device.key"), { bigint: true });
     const place = createHash("sha256").update(`${dev} ${ino} ${birthtimeNs}`).digest().subarray(0, 16);

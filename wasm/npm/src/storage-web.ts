@@ -241,6 +241,6 @@ export async function openDatabase(name: string, release: () => void): Promise<S
 }
 
 /** A page has no folders. */
-export function openFolder(_path: string): Promise<Storage> {
+export function openFolder(_path: string, _acceptKey: boolean): Promise<Storage> {
   throw new RejoinError("STORAGE", "a page has no folders: say open({ name: NAME })");
 }

@@ -10,7 +10,7 @@ import type { Lost, Said, Standing } from "./home.js";
  * Which language tabs speak: raised with every change of what is below, and of the messages that a bridge carries. What is said in
  * the hall never changes its form, so that tabs of two versions of an app can tell each other that they are.
  */
-export const PROTOCOL = 6;
+export const PROTOCOL = 7;
 
 /** In the hall. */
 export type Call =
@@ -34,7 +34,8 @@ export interface Questions {
   keep: [addresses: readonly string[]];
   ticket: [space: string];
   invite: [space: string, role: string, within: number];
-  remove: [space: string, device: string];
+  remove: [space: string, device: string, asOf: number | undefined];
+  cancel: [space: string, invitation: string];
   limit: [space: string, device: string, bytes: number | undefined];
   confirmed: [space: string, token: string, quorum: string, timeout: number];
   /** Say this to whoever is here, for as long as I am. */

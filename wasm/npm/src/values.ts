@@ -37,7 +37,7 @@ export function equal(a: unknown, b: unknown): boolean {
 }
 
 /** Whether all of an object is in its fields, in whichever frame it was made: not so with an iterator. */
-function isPlain(it: object): boolean {
+export function isPlain(it: object): boolean {
   const kind: unknown = Object.getPrototypeOf(it);
   return kind === null || Object.getPrototypeOf(kind) === null;
 }

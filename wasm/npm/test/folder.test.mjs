@@ -118,6 +118,7 @@ test("what older folders say of a space is read, and goes on", async (t) => {
   };
   const old = [entry("\x01", "\x04nameboard"), entry("\x01", "\x04leftyes"), entry("\x02", "left"), entry("\x00", "one")];
   await writeFile(join(path, `${SPACE}.journal`), Buffer.concat(old));
+  await writeFile(join(path, "device.key"), Buffer.alloc(32, 7));
   const storage = await openFolder(path);
   storage.keep(SPACE, "peers", Buffer.from("none"));
   storage.keep(SPACE, "empty", Buffer.of());
@@ -129,4 +130,20 @@ test("what older folders say of a space is read, and goes on", async (t) => {
   await again.close();
   const [[, records, facts]] = again.kept;
   assert.deepEqual([records.map(String), facts.map(([name, value]) => [name, `${value}`])], [["two"], [["name", "board"], ["empty", ""]]]);
+});
+
+test("a folder with spaces does not open without its key", async (t) => {
+  const path = await folder(t);
+  const key = join(path, "device.key");
+  const first = await openFolder(path);
+  await first.append(SPACE, new Uint8Array([1]));
+  await first.close();
+  await rm(key);
+  await assert.rejects(openFolder(path), /device\.key is missing/);
+  await writeFile(key, new Uint8Array(32));
+  await assert.rejects(openFolder(path), /damaged or replaced/);
+  await writeFile(key, first.seed);
+  await (await openFolder(path)).close();
+  await rm(key);
+  for (const accepts of [true, false]) await (await openFolder(path, accepts)).close();
 });

@@ -68,3 +68,31 @@ test("a ticket lets one device in", async (t) => {
   assert.equal(second.$.members.role, undefined);
   await assert.rejects(board.$.members.invite("king"), { code: "VALUE" });
 });
+
+test("an admin renames a member, cancels an invitation, and takes deletions back", async (t) => {
+  const net = await network(2);
+  t.after(() => net.close());
+  const board = await net.dbs[0].create(schema, { closed: true });
+  const { members } = board.$;
+  const bos = await net.dbs[1].join(await members.invite("write"), schema);
+  await bos.$.members.letIn();
+  await members.invite("read");
+  assert.deepEqual(members.invitations().map(({ role }) => role), ["read"]);
+  await members.cancel(members.invitations()[0].id);
+  assert.deepEqual(members.invitations(), []);
+
+  const { device } = members.value.find(({ role }) => role === "write");
+  const asOf = new Date(Date.now() - 1);
+  await Promise.all([members.rename(device, "Bo"), board.tasks.set("old", 1)]);
+  await until(bos.$.members, (all) => all.some(({ name }) => name === "Bo"));
+  await net.settle([board, bos]);
+  await Promise.all([bos.tasks.delete("old"), bos.tasks.set("new", "x".repeat(1000))]);
+  await net.settle([board, bos]);
+  assert.ok(members.used(device) > 1000);
+
+  await members.remove(device, { asOf });
+  assert.deepEqual([board.tasks.get("old"), board.tasks.get("new")], [1, undefined]);
+  assert.deepEqual(members.adoptable(device).map(({ key, isDeletion }) => [key, isDeletion]), [["new", false], ["old", true]]);
+  assert.equal(members.adopt(device, { deletions: false }), 1);
+  assert.equal(board.tasks.get("old"), 1);
+});

@@ -64,7 +64,15 @@ export class Text extends Shown<string> {
     void this.held.write((document) => document.splice(this.#name, steps));
   }
 
-  /** Makes it read like this, by the smallest change that does. */
+  /** Writes a starter text, unless the text exists. Devices that seed the same text while apart get it once. */
+  seed(text: string): Commit {
+    return this.held.write((document) => document.seedText(this.#name, text));
+  }
+
+  /**
+   * Makes it read like this, by the smallest change that does. **Two devices that make the same change while apart both insert it.**
+   * Write a starter text with `seed`, and run a formatter on one device only.
+   */
   set(text: string): Commit {
     return this.#wrote(
       (document) => document.updateText(this.#name, text),
