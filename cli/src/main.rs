@@ -22,6 +22,7 @@ mod commands;
 mod demo;
 mod doctor;
 mod failure;
+mod heap;
 mod input;
 mod observe;
 mod pages;
@@ -65,6 +66,7 @@ fn main() -> ExitCode {
             let written = pages::manual(folder.as_deref());
             return written.map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS);
         }
+        Command::Serve(_) | Command::Watch { .. } | Command::Import(_) => heap::share_between_threads(),
         _ => {}
     }
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
