@@ -85,6 +85,22 @@ fn revoking_as_of_a_time_takes_deletions_back() {
     assert_eq!(ada.ask("ls board")[0]["rows"], 500);
 }
 
+/// Without a running node the engine had no time yet, so the feed dated the revoked rows 1970.
+#[test]
+fn the_feed_dates_revoked_rows_by_their_removal() {
+    let pair = Pair::closed();
+    let token = pair.ada.line("token board").fine();
+    pair.bo.ask("set add board/s spam");
+    pair.meet().fine();
+    let Pair { ada, serving, .. } = pair;
+    serving.stop();
+    let before = ada.ask("feed board");
+    ada.ask(&format!("revoke board bo --as-of {}", token.trim()));
+    let after = ada.ask(&format!("feed board --since {}", before["cursor"].as_str().expect("a cursor")));
+    let [written, revoked] = [before, after].map(|feed| feed["changes"][0]["time"].as_u64().expect("a time"));
+    assert!(revoked >= written, "{revoked}");
+}
+
 #[test]
 fn a_member_that_left_offline_can_send_its_removal_later() {
     for (first, rows) in [("leave board", 1), ("revoke board bo", 0)] {

@@ -194,7 +194,8 @@ impl<S: Store> Engine<S> {
         }
     }
 
-    const fn tell_time(&mut self, now: Now) {
+    /// Sets the time for calls that take none, such as [`Engine::admit`].
+    pub const fn tell_time(&mut self, now: Now) {
         self.now = now;
         self.space.wall_ms = now.wall_ms;
     }

@@ -138,10 +138,11 @@ impl Closed {
 
 impl State {
     /// The records have changed, or were read: the engine hears whose writes count.
-    pub(super) fn heed_members(&mut self) {
+    pub(super) fn heed_members(&mut self, now: rejoin_core::boundary::Now) {
         let (Some(closed), Some(engine)) = (&mut self.closed, &mut self.engine) else { return };
         let Membership { members, identity, .. } = &mut closed.membership;
         closed.fresh.extend(members.reassert(identity));
+        engine.tell_time(now);
         engine.admit(members.writers(&identity.device()));
         if closed.role().is_some() {
             closed.refused = None;
@@ -225,7 +226,7 @@ impl Driver {
             }
             Step::News(records) => {
                 if !records.is_empty() {
-                    self.shared.state().heed_members();
+                    self.shared.state().heed_members(self.shared.clock.now());
                     self.keep_soon(None);
                     self.tell_records(records, Some(session));
                 }

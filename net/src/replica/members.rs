@@ -112,7 +112,7 @@ impl Replica {
         if added.is_ok() {
             closed.membership.members = now;
             closed.fresh.extend(records);
-            state.heed_members();
+            state.heed_members(self.shared.clock.now());
         }
         drop(state);
         // Not before memory has them: whoever waits to keep what that has would write it over them.

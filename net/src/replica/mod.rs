@@ -192,7 +192,7 @@ impl Replica {
         let engine = Engine::open(config, identity, storage, seed)?;
         let elsewhere = elsewhere.unwrap_or_else(|| engine.version_vector());
         let (inbox, messages) = mpsc::channel(INBOX);
-        let mut state = State {
+        let state = State {
             engine: Some(engine),
             closed: membership.filter(|_| config.space.is_closed()).map(Closed::new),
             broken: None,
@@ -208,8 +208,8 @@ impl Replica {
             gossip_in: 0,
             events: std::collections::VecDeque::new(),
         };
-        state.heed_members();
         let shared = Arc::new(Shared::new(config.space, state, broadcast::channel(NEWS).0, disk, dormant));
+        shared.state().heed_members(shared.clock.now());
         let sweep_after = Duration::from_millis(config.sweep_after_ms);
         let sender = inbox.downgrade();
         let driver = driver::Driver::new(
