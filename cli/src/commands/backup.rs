@@ -44,7 +44,7 @@ pub(super) async fn backup(
     for aside in node.quarantined().iter().map(|file| file.display().to_string()) {
         for space in spaces.iter().filter(|space| aside.contains(&space.id().to_string())) {
             answer.note(format!(
-                "{} was damaged and may lack rows: `rejoin salvage {aside}` brings them back",
+                "{} was damaged and may lack rows: try `rejoin salvage {aside}`, or `restore --into-space` with an older backup",
                 space.name()
             ));
         }

@@ -138,7 +138,7 @@ pub(super) async fn map(
 /// The key that a word names: its text, unless the map only has a key that prints as this word, such as `17` or `[1,2]`.
 pub(super) fn named(space: &Space, path: &str, word: &str) -> Result<Value, Error> {
     let (map, text) = (LwwMapView::at(path)?, Value::from(word));
-    let parsed = value(word).ok().filter(|key| key.as_str().is_none());
+    let parsed = value(word).ok();
     let numbers = parsed.as_ref().and_then(Value::spellings).into_iter().flatten().take(2);
     for key in [text.clone()].into_iter().chain(parsed).chain(numbers) {
         let row = map.object().row(&encode_element(&key)?)?;

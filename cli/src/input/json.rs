@@ -181,6 +181,13 @@ impl Raw {
             .rsplit_once(" at line ")
             .map_or(&*why, |(why, _)| why)
             .replace("EOF while parsing", "the end is missing of");
+        let why = match self.text.get(at) {
+            Some(b'/' | b'#') => format!("{why} (JSON has no comments)"),
+            Some(b'`') => format!("{why} (remove the Markdown fence)"),
+            Some(b'\'') => format!("{why} (JSON needs double quotes)"),
+            Some(b'N' | b'I') => format!("{why} (JSON has no NaN, None or Infinity, and text needs quotes)"),
+            _ => why,
+        };
         match self.place.line {
             line if line == place.line => place.mistake(why),
             line => place.mistake(format!("{why}, in the value that starts on line {line}")),

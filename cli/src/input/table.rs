@@ -14,6 +14,8 @@ use super::{Mistake, Place, from_start, number};
 const SEPARATORS: &[u8] = b",;\t|";
 /// The header is among so many first rows.
 const HEAD_ROWS: usize = 50;
+/// What spreadsheets call a last row that sums up the others.
+const TOTALS: [&str; 6] = ["total", "totals", "grand total", "sum", "summe", "gesamt"];
 
 pub(crate) struct Table<'a> {
     file: &'a File,
@@ -120,11 +122,14 @@ impl<'a> Table<'a> {
         Ok(Self { file, separator, header_line, columns: columns.collect(), key })
     }
 
-    /// Reads all rows to find the columns of numbers and truth values. Returns a note for each doubtful column.
+    /// Reads all rows to find the columns of numbers and truth values. Returns notes about doubtful input.
     pub(crate) fn detect_types(&mut self) -> Result<Vec<String>, Mistake> {
         let named = |column: &Column| Column { name: column.name.clone(), ..Column::default() };
         let mut columns: Vec<Column> = self.columns.iter().map(named).collect();
-        self.each_row(|_, row| {
+        let mut totals = None;
+        self.each_row(|line, row| {
+            let key = row[self.key].trim().trim_end_matches(':');
+            totals = TOTALS.iter().any(|word| key.eq_ignore_ascii_case(word)).then_some(line);
             columns.iter_mut().zip(row).for_each(|(column, cell)| column.note(cell.trim(), self.separator));
             Ok(())
         })?;
@@ -142,6 +147,9 @@ impl<'a> Table<'a> {
                     format!("column `{}` stays text: some of its cells are no plain numbers", column.name)
                 }
             })
+            .chain(totals.map(|line| {
+                format!("line {line} looks like a row of totals; it is imported like the others")
+            }))
             .collect())
     }
 

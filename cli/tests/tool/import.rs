@@ -38,6 +38,8 @@ fn one_table_reads_the_same_in_every_form() {
         home.piped("import board/m - --key id", bytes).noted("2 rows, 0 changed");
     }
     home.piped("import board/m - --key id", one.to_string()).noted("1 row, 0 changed");
+    home.piped("import board/t - --key id", "id,n\na,1\nTotal,1\n")
+        .noted("line 3 looks like a row of totals");
     home.piped("import board/n - --key id", "id;n\na;1.234\n").noted("decimals or thousands");
     home.piped("import board/n - --text --encoding cp1251", b"key,value\n\xcc\xe8\xf0,5\n").fine();
     assert_eq!(home.ask("export board/n"), json!({ "a": { "id": "a", "n": "1.234" }, "Мир": "5" }));
@@ -47,7 +49,9 @@ fn one_table_reads_the_same_in_every_form() {
 #[test]
 fn a_mistake_is_named_by_its_place_and_nothing_is_written() {
     let home = Home::with_space("board");
-    let cases: [(&str, &[u8], &str); 14] = [
+    let cases: [(&str, &[u8], &str); 16] = [
+        ("", b"{\"a\": NaN}", "JSON has no NaN"),
+        ("", b"{\"a\": [1, // one\n 2]}", "JSON has no comments"),
         ("", "{\n \"a\": 1,\n \"ü\": [1 2]\n}".as_bytes(), "line 3 column 10: expected `,` or `]`"),
         ("", b"{\"a\": 1,\n \"b\": 2,\n}", "line 2 column 8: trailing comma"),
         ("", b"{\"a\": 1,\n \"b\": 2", "line 2 column 8: the input ends early"),

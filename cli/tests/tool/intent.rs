@@ -118,7 +118,7 @@ fn a_whole_number_is_one_key_in_every_spelling() {
     let home = Home::with_space("board");
     home.piped("import board/p -", r#"[{"key":17,"value":0},{"key":[2],"value":0}]"#).fine();
     home.piped("batch board", r#"{"map":"p","put":"17","value":1} {"map":"p","put":17.0,"value":2}"#).fine();
-    for key in ["17", "17.0", "[2]", "017", "1", "1.0"] {
+    for key in ["17", "17.0", "\"17\"", "[2]", "017", "1", "1.0"] {
         home.ask(&format!("map put board/p {key} x"));
     }
     assert_eq!(home.line("map ls board/p").fine(), "17\tx\n017\tx\n1\tx\n1.0\tx\n[2]\tx\n");
