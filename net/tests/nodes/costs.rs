@@ -96,7 +96,7 @@ async fn a_member_that_exceeds_its_quota_is_held_back_and_the_others_are_not() {
     let rows = |node: &Node| node.status().rows;
     let text = "x".repeat(10_000);
     flood.put("fits", &text);
-    equal(&[&victim, &flood]).await;
+    victim.until("the first text arrives", |status| status.rows == 1).await;
     let mut written = 1;
     while !waits(DelayReason::Quota)(&victim.status()) {
         flood.put(&written.to_string(), &text);
