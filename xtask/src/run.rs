@@ -77,7 +77,7 @@ fn all(steps: &[&Step], start: impl Fn(&Step) -> Result<f64, String> + Sync) -> 
         is_stopped.fetch_or(step.lane == Lane::First && outcome.is_err(), Relaxed);
         finished().push(Finished { name: step.name, seconds, outcome });
     };
-    let (building, built) = mpsc::channel::<()>();
+    let (building, built) = mpsc::sync_channel::<()>(0);
     thread::scope(|scope| {
         scope.spawn(|| {
             lane(Lane::Background).take(1).for_each(run);
