@@ -198,6 +198,26 @@ test("an owner that does not answer is an error, and never a wait without end", 
   assert.equal(await owner.evaluate("board.likes.value"), 1);
 });
 
+// After a breakpoint in the owner, the changes of another tab were never stored: Chromium had dropped its messages.
+test("tabs connect again when a message between them is lost", async (t) => {
+  const { server, launch } = await set(t);
+  const browser = await launch();
+  const [owner, tab] = [await page(t, browser, server.url), await page(t, browser, server.url)];
+  for (const it of [owner, tab]) await it.evaluate(OPEN);
+  await tab.evaluate("board.likes.add(1).then(() => 0)");
+  for (const [sender, receiver, likes] of [[tab, owner, 2], [owner, tab, 3]]) {
+    await sender.evaluate(async () => {
+      const { postMessage } = BroadcastChannel.prototype;
+      BroadcastChannel.prototype.postMessage = () => {};
+      board.likes.add(1);
+      await new Promise((resolve) => setTimeout(resolve, 300));
+      BroadcastChannel.prototype.postMessage = postMessage;
+    });
+    await until(receiver, `board.likes.value === ${likes}`);
+    await until(tab, "board.$.status.value.onlyHere === 0");
+  }
+});
+
 test("a tab that the owner cannot take in hears why, and is taken in when that has passed", async (t) => {
   const { server, launch } = await set(t);
   const browser = await launch();

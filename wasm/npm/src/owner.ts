@@ -3,7 +3,7 @@ import { RejoinError } from "./errors.js";
 import type * as raw from "./glue.js";
 import { standing, type Keeping, type Store } from "./home.js";
 import { whole } from "./load.js";
-import { PROTOCOL, channel, failure, names } from "./tab-link.js";
+import { PROTOCOL, failure, names, numberedChannel } from "./tab-link.js";
 import type { Call, Failure, FromOwner, FromTab, Question, Wire } from "./tab-link.js";
 
 /** Another tab. */
@@ -62,7 +62,7 @@ export class Owner {
 
   /** Takes a tab in, which has a lease if it names one. */
   #admit(id: string, wanted: number | undefined): void {
-    const wire = channel<FromOwner, FromTab>(names.wire(this.name, this.id, id));
+    const wire: Guest["wire"] = numberedChannel(names.wire(this.name, this.id, id), () => wire.send({ kind: "gap" }));
     const before = this.#guests.get(id);
     if (before !== undefined) this.#dismiss(before);
     const guest: Guest = { id, wire, spaces: new Map(), over: new AbortController() };

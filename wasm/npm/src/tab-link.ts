@@ -74,6 +74,8 @@ export type FromOwner =
   /** What came cannot be kept. */
   | ({ readonly kind: "failed" } & Failure)
   | { readonly kind: "answer"; readonly number: number; readonly value?: string; readonly failed?: Failure }
+  /** A message of the tab was lost: it must connect again. */
+  | { readonly kind: "gap" }
   /** I own it no more, or cannot take you in, and why. */
   | { readonly kind: "bye"; readonly failed?: Failure };
 
@@ -107,6 +109,26 @@ export function channel<Out, In>(name: string): Wire<Out, In> {
       up = false;
       it.close();
     },
+  };
+}
+
+/**
+ * A wire between two tabs that notices lost messages. Chromium can drop those that reach a page while it stands at a breakpoint.
+ * After a loss it delivers nothing more, and calls `onGap` for each later message.
+ */
+export function numberedChannel<Out, In>(name: string, onGap: () => void): Wire<Out, In> {
+  const wire = channel<[number, Out], [number, In]>(name);
+  let [sent, expected] = [0, 0];
+  return {
+    send: (message) => wire.send([sent++, message]),
+    hear: (heard) =>
+      wire.hear(([number, message]) => {
+        if (number === expected) {
+          expected += 1;
+          heard(message);
+        } else if (expected > 0) onGap(); // Before message 0 come the leftovers of an earlier wire with this name.
+      }),
+    close: wire.close,
   };
 }
 

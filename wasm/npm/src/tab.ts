@@ -9,7 +9,7 @@ import { Links } from "./links.js";
 import { whole } from "./load.js";
 import type { Network, Reaching } from "./network.js";
 import type { Incident } from "./space.js";
-import { PROTOCOL, channel, failure, names } from "./tab-link.js";
+import { PROTOCOL, failure, names, numberedChannel } from "./tab-link.js";
 import type { Call, Failure, FromOwner, FromTab, Question, Welcome, Wire } from "./tab-link.js";
 
 interface Asked {
@@ -191,7 +191,7 @@ export class Tab implements Home {
   }
 
   #connect(to: string): void {
-    const wire = channel<FromTab, FromOwner>(names.wire(this.name, to, this.#id));
+    const wire = numberedChannel<FromTab, FromOwner>(names.wire(this.name, to, this.#id), () => this.#reconnect());
     this.#owner = to;
     this.#wire = wire;
     wire.hear((message) => {
@@ -206,6 +206,16 @@ export class Tab implements Home {
       },
       (error: unknown) => this.#refused(failure(error)),
     );
+  }
+
+  /** Connects again after a lost message. The messages for that can get lost too, so it repeats until it is linked. */
+  #reconnect(): void {
+    this.look();
+    const check = (): void => {
+      if (this.#closed || this.#linked || this.#dead !== undefined) return;
+      this.#reconnect();
+    };
+    setTimeout(check, 2 * PATIENCE);
   }
 
   /** Lets go of whoever owned it. */
@@ -245,6 +255,9 @@ export class Tab implements Home {
         break;
       case "answer":
         this.#answered(message.number, message.value, message.failed);
+        break;
+      case "gap":
+        this.#reconnect();
         break;
       case "bye":
         if (message.failed === undefined) this.#leave();
