@@ -73,7 +73,7 @@ pub enum Refused {
     #[error("this device may not do that: ask an admin who is above both")]
     NotAllowed,
     /// There are too many.
-    #[error("there is no room left for members: the owner of the space still can let somebody in")]
+    #[error("there is no room left for members: only the owner of the space can add more")]
     Full,
     /// There is no such member.
     #[error("there is no such member")]
