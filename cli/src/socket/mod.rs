@@ -67,7 +67,7 @@ const NAME: &str = "rejoin.sock";
 /// A path to a data directory that is short enough for the name of a socket behind it, for as long as this is held.
 struct Way {
     path: PathBuf,
-    /// Where a link leads there from, if the directory has a long name. Nobody else may enter.
+    /// A private folder with a link to the data directory, if that path is too long for a socket.
     _folder: Option<TempDir>,
 }
 

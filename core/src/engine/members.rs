@@ -8,7 +8,7 @@ use crate::row::RowKey;
 use crate::store::{Store, StoreError};
 
 impl<S: Store> Engine<S> {
-    /// Says whose writes count in a closed space: see [`crate::members`]. Until it is said, nobody's do. An open space does not ask.
+    /// Sets whose writes count in a closed space: see [`crate::members`]. Before this call, none count. An open space ignores it.
     /// Where a writer ends who did not before, streams end as well: what is on its way on them may be of before.
     pub fn admit(&mut self, writers: Writers) {
         if !self.space.id.is_closed() || self.failed.is_some() {
@@ -57,7 +57,7 @@ impl<S: Store> Engine<S> {
         self.space.written()
     }
 
-    /// Whether the peer of a session may write. Who may only read passes on what others signed, and what nobody signed is not taken
+    /// Whether the peer of a session may write. A reader may relay signed changes, but unsigned data is not taken
     /// from it.
     pub fn trust(&mut self, session: SessionId, may_write: bool) {
         if let Some(session) = self.sessions.get_mut(&session) {

@@ -53,7 +53,7 @@ pub enum NotChanged {
 }
 
 impl Shared {
-    /// Names the records that were kept last, for whoever is about to keep some: the newest, one at a time. An older set that is written
+    /// Identifies the last stored records. Callers store the newest set, one caller at a time. An older set that is written
     /// over a newer one would bring back who was removed.
     fn kept_members(&self) -> MutexGuard<'_, [u8; 32]> {
         self.kept_members.lock().unwrap_or_else(PoisonError::into_inner)
@@ -115,15 +115,15 @@ impl Replica {
             state.heed_members(self.shared.clock.now());
         }
         drop(state);
-        // Not before memory has them: whoever waits to keep what that has would write it over them.
+        // Memory must have the new records first, or a waiting task would store the old ones over them.
         drop(kept_members);
         self.shared.wake.notify_one();
-        // What came meanwhile is not in what was kept, and may have left no room for it. That it is kept matters to nobody here.
+        // Records that arrived during the write are not stored yet, and may have used up the room. The caller need not wait for them.
         let _ = self.shared.keep_members();
         Some(added.map_err(NotChanged::from))
     }
 
-    /// Writes anew what a removed device wrote and does not count; see [`Engine::adopt`].
+    /// Writes a removed device's revoked changes again; see [`Engine::adopt`].
     pub fn adopt(&self, device: &DeviceKey) -> Result<(usize, Option<super::Written>), WriteError> {
         self.adopt_with(device, true)
     }
@@ -161,7 +161,7 @@ impl Replica {
         Ok((rows, written))
     }
 
-    /// Somebody invited this device: it shows the secret to whom it meets from now on.
+    /// Sets the secret of this device's invitation. The device shows it to each peer from now on.
     pub fn invited(&self, secret: [u8; 32]) {
         if let Some(closed) = &mut self.shared.state().closed {
             (closed.membership.invitation, closed.invited, closed.passed) = (Some(secret), true, false);
