@@ -1,13 +1,14 @@
-//! Everything that goes into an engine and everything that comes out of it, on one screen.
+//! The inputs, outputs and settings of an engine.
 //!
 //! The contract:
 //!
-//! * One mutation ([`crate::engine::Engine::handle`] or [`crate::engine::Engine::write`]), then drain [`crate::engine::Engine::poll_output`] to
-//!   `None`, carrying each output out in order. Then ask [`crate::engine::Engine::poll_timeout`] when to `Tick`.
-//! * Remote input never makes an error here: a peer that misbehaves is disconnected with a [`Reason`].
-//! * **Durable before visible.** Nothing in a [`Output::Send`] or [`Output::Publish`] tells anybody about a mutation that
-//!   this replica could still lose: it waits for [`Input::Persisted`].
-//! * At most one commit is in flight: the next [`Output::Persist`] comes after the one before was reported.
+//! * After each mutation ([`crate::engine::Engine::handle`] or [`crate::engine::Engine::write`]), drain
+//!   [`crate::engine::Engine::poll_output`] and perform the outputs in order. Then [`crate::engine::Engine::poll_timeout`] gives the time
+//!   of the next `Tick`.
+//! * Remote input never causes an error. A peer that misbehaves is disconnected with a [`Reason`].
+//! * **Durable before visible.** No [`Output::Send`] or [`Output::Publish`] reveals a mutation that this replica could still lose. Such
+//!   output waits for [`Input::Persisted`].
+//! * At most one commit is in flight. The next [`Output::Persist`] comes after the host has reported the previous one.
 
 use alloc::vec::Vec;
 
@@ -19,274 +20,276 @@ use crate::store::{Commit, Merged, StoreError};
 /// The two clocks, read by the host just before a call.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Now {
-    /// Milliseconds of a clock that never runs backwards, from any start.
+    /// Monotonic time in milliseconds, from any origin.
     pub mono_ms: u64,
-    /// Milliseconds since 1970, however wrong.
+    /// Wall-clock time in milliseconds since 1970. It may be wrong.
     pub wall_ms: u64,
 }
 
-/// One sync stream with one peer, numbered by the host; never used for two streams of one engine.
+/// The id of one sync stream with one peer. The host assigns it, and never reuses it for the same engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionId(pub u64);
 
-/// One message from gossip, numbered by the host.
+/// The id of one gossip message, assigned by the host.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct GossipId(pub u64);
 
-/// Who opened a stream.
+/// Which side opened a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// This side opened it and says hello first.
+    /// This side opened the stream and sends the first hello.
     Initiator,
-    /// The other side did.
+    /// The peer opened the stream.
     Responder,
 }
 
-/// What the host tells the engine.
+/// An input from the host to the engine.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// A stream is up. Frames on it arrive whole, in order and once, until it is disconnected.
+    /// A stream was opened. Its frames arrive whole, in order and exactly once, until it is disconnected.
     Connected {
-        /// Its number.
+        /// The id of the stream.
         session: SessionId,
-        /// Who opened it.
+        /// Which side opened the stream.
         role: Role,
     },
     /// A frame arrived.
     Received {
-        /// On which stream.
+        /// The stream that carried the frame.
         session: SessionId,
-        /// Its bytes, at most [`crate::limits::FRAME_BYTES`].
+        /// The frame, at most [`crate::limits::FRAME_BYTES`] long.
         frame: Vec<u8>,
     },
-    /// The stream is gone, for whatever reason.
+    /// A stream was closed, for any reason.
     Disconnected {
-        /// Its number.
+        /// The id of the stream.
         session: SessionId,
     },
-    /// A message arrived by gossip: late, twice, out of order or never, as gossip is. Answered by [`Output::Judged`].
+    /// A gossip message arrived. Gossip may delay, duplicate, reorder or lose messages. The engine answers with [`Output::Judged`].
     Gossiped {
-        /// Its number.
+        /// The id of the message.
         id: GossipId,
-        /// Its bytes.
+        /// The message.
         frame: Vec<u8>,
     },
-    /// The commit in flight is durable **and the store shows it**; or it failed, and nothing of it is there.
+    /// The commit in flight has finished. Either it is durable **and visible in the store**, or it failed and left no trace.
     Persisted {
         /// The number of the commit.
         commit: u64,
-        /// What writing it gave, if it is durable.
+        /// The outcome of the write.
         result: Result<Merged, StoreError>,
     },
-    /// The time of [`crate::engine::Engine::poll_timeout`] has come.
+    /// The deadline from [`crate::engine::Engine::poll_timeout`] was reached.
     Tick,
 }
 
-/// What the engine asks of its host, in this order.
+/// An action for the host. The host performs outputs in order.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// Make this durable in one transaction, then report [`Input::Persisted`]. One that failed and had a [`Commit::merge`] comes once more,
-    /// under its number and without that: nothing of it is lost yet.
+    /// Write this commit durably in one transaction, then report [`Input::Persisted`].
+    ///
+    /// If a commit with a [`Commit::merge`] fails, it is emitted again with the same number, without the merge. Nothing is lost by then.
     Persist(Commit),
     /// Send a frame on a stream.
     Send {
-        /// Which stream.
+        /// The stream to send on.
         session: SessionId,
         /// The frame, without a length prefix.
         frame: Vec<u8>,
     },
-    /// Publish a message by gossip to everybody on the topic of the space.
+    /// Publish a gossip message on the topic of the space.
     Publish {
         /// The message, at most [`crate::limits::GOSSIP_BYTES`].
         frame: Vec<u8>,
     },
-    /// What to do with a gossiped message.
+    /// The result of validating a gossip message.
     Judged {
-        /// Which message.
+        /// The id of the message.
         id: GossipId,
         /// The verdict.
         verdict: Verdict,
     },
-    /// Close a stream. No `Disconnected` is owed for it.
+    /// Close a stream. The host need not report `Disconnected` for it.
     Disconnect {
-        /// Which stream.
+        /// The stream to close.
         session: SessionId,
-        /// Why.
+        /// Why the stream is closed.
         reason: Reason,
     },
-    /// Something that the app or the operator may want to know.
+    /// A notification for the app or the operator.
     Event(Event),
 }
 
 /// What to do with a gossiped message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Valid and news: forward it.
+    /// The message is valid and new. Forward it.
     Relay,
-    /// Not news, or cannot be judged: do not forward it, and blame nobody.
+    /// The message is known or cannot be validated. Do not forward it, and do not penalise the sender.
     Ignore,
-    /// No honest replica made this: do not forward it, and blame whoever sent it.
+    /// No honest replica creates this message. Do not forward it, and penalise the sender.
     Reject,
 }
 
 /// Why a stream is closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Reason {
-    /// The bytes are no message.
+    /// A frame did not decode.
     Malformed,
-    /// A message that no honest peer would send now.
+    /// The peer sent a message that violates the protocol.
     Misbehaved,
-    /// Another version of the protocol, or another space.
+    /// The peer uses another protocol version or another space.
     Incompatible,
-    /// This side's store failed; nothing can be said about it.
+    /// The local store failed. The peer is not at fault.
     StoreFailed,
-    /// Somebody was removed from a closed space: the stream is to begin anew, once both ends know of it.
+    /// A member was removed from a closed space. The stream must restart once both ends know of the removal.
     Removal,
 }
 
-/// What happened.
+/// A notification from the engine.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
-    /// Own transactions up to this dot are durable here.
+    /// Local transactions up to this dot are durable.
     Saved {
         /// The last dot.
         dot: Dot,
     },
-    /// Own transactions after `after` (all of them, for `None`) were lost because their commit failed; nobody saw them.
+    /// A commit failed, so the local transactions after `after` are lost (all of them, for `None`). No peer received them.
     Lost {
-        /// The last own dot that is safe.
+        /// The last local dot that is durable.
         after: Option<Dot>,
-        /// Why.
+        /// Why the commit failed.
         error: StoreError,
     },
-    /// Committed transactions changed these rows, here or elsewhere, each listed once.
+    /// Committed transactions, local or remote, changed these rows.
     Changed {
-        /// Their keys, sorted.
+        /// The keys of the rows, sorted and without duplicates.
         rows: Vec<RowKey>,
-        /// There are more than are listed: a large bulk sync ended. Read again what is needed.
+        /// The list is incomplete, because a large bulk sync ended. The app must read its data again.
         more: bool,
     },
-    /// This replica and the peer of a session hold the same data: both named the same root.
+    /// This replica and the peer of a session hold the same data: their roots are equal.
     InSync {
         /// The session.
         session: SessionId,
         /// The root.
         root: Root,
     },
-    /// Equal vectors and different roots, and comparing all contents did not mend it.
+    /// The version vectors are equal but the roots differ, and a full comparison did not repair the difference.
     Diverged {
         /// The session.
         session: SessionId,
     },
-    /// Two histories under one replica id: a store was cloned or went back in time and wrote, or somebody lies.
+    /// One replica id has two histories. A cloned or rolled-back store wrote under it, or a peer is malicious.
     Fork {
-        /// The id. Where its own signatures prove it, the id is retired; two contents of one dot are settled without.
+        /// The forked id. It is retired if its own signatures prove the fork. Two contents of one dot are resolved without that.
         replica: ReplicaId,
     },
-    /// This replica writes under a new id from now on, because the old one may have been used by another copy.
+    /// This replica now writes under a new id, because another copy of the store may have used the old one.
     NewIncarnation {
         /// The retired id.
         old: ReplicaId,
     },
-    /// Own transactions that nobody else had heard of got new names, because the old id was written elsewhere:
-    /// [`crate::engine::Engine::current`] turns dots after `old` into theirs.
+    /// Unpublished local transactions moved to a new id, because another store wrote under the old id. [`crate::engine::Engine::current`]
+    /// maps dots after `old` to their new dots.
     Renamed {
-        /// The last own dot that keeps its name; seq 0 when none does.
+        /// The last local dot that is unchanged. Its seq is 0 if all dots were renamed.
         old: Dot,
-        /// The id that all later ones have now.
+        /// The new id of all later dots.
         new: ReplicaId,
     },
-    /// A timestamp was too far ahead of this machine's clock to be believed. Its data was taken all the same.
+    /// A timestamp was too far ahead of the local clock to be trusted. Its data was still applied.
     ClockSuspect {
-        /// Who wrote it.
+        /// The author of the timestamp.
         replica: ReplicaId,
     },
-    /// A bulk sync would have removed much of what is here, and waits until the app [allows](crate::engine::Engine::allow_removals)
-    /// it. Until then nothing of that peer is taken in that comes in bulk; see [`Config::hold_removals`].
+    /// A bulk sync would remove a large part of the data, and waits until the app [allows](crate::engine::Engine::allow_removals) it. Until
+    /// then, no bulk data from that peer is applied. See [`Config::hold_removals`].
     Held {
-        /// The session that brought it.
+        /// The session of the bulk sync.
         session: SessionId,
-        /// How many entries would have gone.
+        /// The number of entries that the bulk sync would remove.
         removed: u64,
     },
-    /// Who is [present](crate::engine::Engine::present), or what one of them says, has changed.
+    /// The set of [present](crate::engine::Engine::present) devices, or the value of one of them, changed.
     Presence,
-    /// Whom the others [see](crate::engine::Engine::sightings) has changed.
+    /// The [devices that peers report seeing](crate::engine::Engine::sightings) changed.
     Sightings,
-    /// The store cannot be read: nothing more is written or told to anybody until it is opened again.
+    /// The store cannot be read. The engine writes and sends nothing until it is opened again.
     StoreFailed {
-        /// Why.
+        /// The read error.
         error: StoreError,
     },
 }
 
-/// What one session has carried so far.
+/// The traffic of one session so far.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Rows put by what the peer sent; removals have none.
+    /// Rows put by received data. Removals are not counted.
     pub rows_in: u64,
-    /// Rows put by what was sent to it.
+    /// Rows put by sent data.
     pub rows_out: u64,
-    /// How often this side waited for the peer before it could send its last data, or, when it had none to send, before
-    /// the last data arrived.
+    /// Round trips before this side sent its last data. If it had none to send: before the last data arrived.
     pub round_trips: u32,
-    /// How often it waited after that, for the proof that both hold the same.
+    /// Later round trips, spent on proving that both sides hold the same data.
     pub proof_round_trips: u32,
 }
 
-/// How committed deltas reach connected peers at once. Correctness never depends on it.
+/// How committed deltas are pushed to connected peers. Correctness never depends on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Push {
     /// On each live stream.
     Streams,
     /// By gossip.
     Gossip,
-    /// On streams while at most this many are open, by gossip beyond.
+    /// On streams while at most this many are open, and by gossip otherwise.
     Auto(usize),
-    /// Not at all: anti-entropy alone.
+    /// No push. Only anti-entropy spreads deltas.
     Off,
 }
 
-/// How an engine behaves. [`Config::new`] has the defaults; each field says how to choose.
+/// The settings of an engine. [`Config::new`] has the defaults.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
     /// The space that this store holds.
     pub space: SpaceId,
-    /// Names the place where the store lies (its file's device, inode and creation time). A store that wakes up in
-    /// another place than it was written in was copied or restored, and writes under a new id.
+    /// The identity of the store's file: its device, inode and creation time. A store that opens with a different lineage was copied or
+    /// restored, and writes under a new id.
     pub lineage: [u8; 16],
-    /// The nonce of an id that this store has a lease of: it goes on under that id where it finds it, instead of taking a
-    /// new one, and after it has given that up it takes new ones like any other. Whoever leases sees to it that nobody else
-    /// writes under it meanwhile, and that the store knows all that was written under it before.
+    /// The nonce of a replica id that is leased to this store. If the store finds that id, it continues under it instead of taking a new
+    /// one. After it gives the id up, it takes new ids as usual.
+    ///
+    /// The lessor must ensure that no other store writes under the id during the lease, and that this store has all earlier writes of the
+    /// id.
     pub lease: Option<Nonce>,
-    /// Whether what is here outlives the process. Peers are told, and count on nobody who keeps nothing.
+    /// Whether the data outlives the process. Peers receive this flag, and do not rely on a replica that is not persistent.
     pub keeps: bool,
-    /// Bytes of recent deltas that are kept for exact, cheap replay; 0 keeps none. A peer that was away for longer is
-    /// served by bulk. Larger costs disk.
+    /// Bytes of recent deltas to keep for exact, cheap replay; 0 keeps none. A peer that is further behind needs a bulk sync. A larger log
+    /// uses more disk.
     pub log_bytes: u64,
-    /// Bytes of payload in one frame of a replay or a bulk. Larger is fewer frames; smaller loses less when cut off.
+    /// Payload bytes in one frame of a replay or a bulk sync. Larger chunks need fewer frames. Smaller ones lose less on a disconnect.
     pub chunk_bytes: usize,
-    /// Bytes in flight on one stream that the peer has not yet taken in, inflated, and bytes here that no commit has taken yet while more
-    /// is let come. Larger hides longer round trips.
+    /// Limit on the unacknowledged, decompressed bytes of one stream. The receiver also stops accepting more while this many bytes wait for
+    /// a commit. A larger window hides longer round trips.
     pub window_bytes: usize,
-    /// Bytes of gossiped deltas that arrived before their past and are kept for it. Beyond it they are dropped and sync
-    /// fetches them.
+    /// Bytes of gossiped deltas to keep while their dependencies are missing. Further deltas are dropped, and sync fetches them later.
     pub early_bytes: usize,
-    /// How committed deltas reach connected peers at once.
+    /// How committed deltas are pushed to connected peers.
     pub push: Push,
     /// Milliseconds between hellos on a live stream whose two ends have changed since they last agreed.
     pub anti_entropy_ms: u64,
-    /// Milliseconds after a row has expired until it is removed. Longer leaves more time to clocks that are slow.
+    /// Milliseconds between the expiry of a row and its removal. A longer delay tolerates slower clocks.
     pub sweep_after_ms: u64,
-    /// A bulk sync that removes more entries than this, and more than a fifth of all, waits for the app; `None` lets it pass. Who was
-    /// away for long hears of removals in no other way, and nobody has signed them. Removals that reach a device one by one are
-    /// signed by whoever made them, and pass.
+    /// A bulk sync waits for the app if it removes more entries than this, and more than a fifth of all entries. `None` never waits.
+    ///
+    /// A device that was offline for long learns of removals only by bulk sync, where they are not signed. Removals that arrive as deltas
+    /// are signed by their author, and never wait.
     pub hold_removals: Option<u64>,
-    /// Whether it removes expired rows of others too: for what is always on. Their authors may never come back.
+    /// Whether this replica also removes expired rows of other authors, which may never return. Set it for always-on nodes.
     pub hub: bool,
-    /// Most live dots in a leaf of the tree. Part of the format, since roots depend on it: only tests choose another.
+    /// Maximum number of live dots in a leaf of the tree. Roots depend on it, so it is part of the format. Only tests change it.
     pub leaf_dots: usize,
-    /// Which rule is left out; only tests can.
+    /// The rule that is disabled, if any. Only tests can set one.
     pub planted: Planted,
 }
 
@@ -313,12 +316,12 @@ impl Config {
     }
 }
 
-/// What an engine has done since it was opened.
+/// Counters of an engine since it was opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Own transactions.
+    /// Local transactions.
     pub writes: u64,
-    /// Own deltas; several transactions that wait for one commit form one.
+    /// Local deltas. Transactions that wait for the same commit form one delta.
     pub deltas_written: u64,
     /// Deltas applied from streams.
     pub deltas_from_sync: u64,
@@ -326,45 +329,45 @@ pub struct Stats {
     pub deltas_from_gossip: u64,
     /// Messages published by gossip.
     pub gossip_out: u64,
-    /// Gossiped messages that said nothing new.
+    /// Gossiped messages that contained nothing new.
     pub gossip_duplicates: u64,
-    /// Gossiped runs kept until their past arrives.
+    /// Gossiped runs that were kept because their dependencies were missing.
     pub early_kept: u64,
-    /// Gossiped runs dropped because there was no room.
+    /// Gossiped runs that were dropped because the buffer was full.
     pub early_dropped: u64,
     /// Bulk syncs begun as the receiving side.
     pub bulk_started: u64,
     /// Bulk syncs committed.
     pub bulk_committed: u64,
-    /// Bulk syncs given up, their stage kept.
+    /// Bulk syncs aborted. Their stage is kept.
     pub bulk_aborted: u64,
-    /// Entries that bulk syncs brought and that were new here.
+    /// New entries received by bulk syncs.
     pub staged: u64,
-    /// Bytes of what came from others and was new here, as deltas and staged entries have them: not as it travelled, deflated.
+    /// Bytes of new data from peers, measured as deltas and staged entries, not as compressed frames.
     pub bytes_taken: u64,
-    /// Staged entries of an earlier bulk that needed not be sent again.
+    /// Staged entries of an earlier bulk sync that did not have to be sent again.
     pub stage_reused: u64,
-    /// Wide vectors of peers that a hello told by a few entries and a sum.
+    /// Wide version vectors of peers that a hello conveyed as a few entries and a sum.
     pub vectors_summed: u64,
     /// Wide vectors that had to be sent whole.
     pub vectors_whole: u64,
-    /// Rows of deltas on streams that were named by the dot that they replace, and found here.
+    /// Rows in received deltas that were identified by the dot they replace, and were found locally.
     pub rows_named: u64,
-    /// Streams on which such a row was not found, and keys were asked for.
+    /// Streams on which such a row was not found, so that full keys were requested.
     pub keys_asked: u64,
     /// Live dots that turned out to be dead when trees were compared.
     pub compared_dead: u64,
-    /// Parts of trees that were asked about.
+    /// Parts of trees that were requested in comparisons.
     pub compared_parts: u64,
-    /// Deltas of a log tail that a bulk commit took in.
+    /// Deltas from a log tail that a bulk commit applied.
     pub tail_deltas: u64,
     /// Rows that held more than one live entry after a merge.
     pub concurrent_rows: u64,
-    /// Timestamps beyond the clamp.
+    /// Timestamps that were too far ahead of the local clock.
     pub clock_suspects: u64,
     /// Forks seen.
     pub forks: u64,
-    /// Own deltas that nobody knew got a new id.
+    /// Times that unpublished local deltas moved to a new id.
     pub renames: u64,
     /// New incarnations taken.
     pub incarnations: u64,

@@ -1,9 +1,9 @@
-//! Errors, sorted by who can act on them. Remote input never returns one: a peer that misbehaves is disconnected with
-//! a reason, and our own bugs panic.
+//! Errors, grouped by who can act on them. Remote input never returns an error: a peer that misbehaves is disconnected with a reason. Bugs
+//! in rejoin panic.
 
 use thiserror::Error;
 
-/// Bytes that are not what they should be. Nothing was changed.
+/// Invalid encoded data. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum CodecError {
     /// The bytes do not decode: cut off, too long, or over a bound of [`crate::limits`].
@@ -14,7 +14,7 @@ pub enum CodecError {
     NotCanonical,
 }
 
-/// A row key that cannot be made. Nothing was changed.
+/// An invalid row key. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum KeyError {
     /// The path is empty, or has an empty component or a NUL byte.

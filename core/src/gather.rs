@@ -1,9 +1,9 @@
-//! Small maps and sets, made without a sort.
+//! Builds small maps and sets without sorting.
 //!
-//! `collect` into a `BTreeMap` or a `BTreeSet` sorts first, and each type of entries has a sort of its own: 3 kB of code apiece, of
-//! which a page would load twenty.
+//! `collect` into a `BTreeMap` or a `BTreeSet` sorts first, and each entry type instantiates its own sort. Each costs 3 kB of code, and a
+//! browser page would load twenty of them.
 
-/// What `collect` gives, made by one insertion after the other.
+/// Like `collect`, but inserts the items one by one.
 pub(crate) fn gather<C: Default + Extend<T>, T>(items: impl IntoIterator<Item = T>) -> C {
     let mut all = C::default();
     all.extend(items);

@@ -1,10 +1,9 @@
-//! Rules left out on purpose, so that the tests can prove that they would notice.
+//! Injected faults: rules that a test disables, to prove that the tests detect the resulting bug.
 //!
-//! Each wrong variant is a rule that a real system broke, or one clause of the bulk commit. They are chosen at run time
-//! and exist only with the feature `planted`, which is never on by default: without it [`Planted::keeps`] is a constant
-//! `true` and the wrong branches are not compiled in.
+//! Each fault breaks a rule that a real system broke, or one clause of the bulk commit. Faults are chosen at run time, and exist only with
+//! the non-default feature `planted`. Without it, [`Planted::keeps`] is always `true` and the faulty branches are compiled out.
 
-/// One rule that can be left out. The names are those of the invariants page in ARCHITECTURE.md.
+/// A rule that a test can disable. The names follow the invariants in ARCHITECTURE.md.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Rule {
@@ -14,23 +13,23 @@ pub enum Rule {
     H2VectorFirst,
     /// H3: a delta is applied only if it is next in sequence and its dependencies are met.
     H3NoGaps,
-    /// H4: a removal burns a dot.
+    /// H4: a removal uses up a dot.
     H4RemovalBurns,
-    /// H5: the vector never passes over something that was not applied.
+    /// H5: the vector never skips a delta that was not applied.
     H5NoSkips,
-    /// H6: a store that went back in time gets a new incarnation before it writes.
+    /// H6: a rolled-back store gets a new incarnation before it writes.
     H6NewIncarnation,
-    /// F1C-16: own deltas wait until the peer has said what it has of the own id.
+    /// F1C-16: local deltas wait until the peer has reported its head for the local id.
     OwnEntryFirst,
-    /// F1C-16: what was never told gets a new id before anything is sent.
+    /// F1C-16: unpublished deltas get a new id before anything is sent.
     RenameUntold,
     /// (a) a staged dot is inserted only if it is live in the snapshot.
     AInsertIfLive,
     /// (a) a staged dot is inserted only with the content that the snapshot has.
     AInsertIfSame,
-    /// (a) a staged dot is inserted only if it is not known by now.
+    /// (a) a staged dot is inserted only if it is still unknown.
     AInsertIfUnknown,
-    /// (b) own live dots under the snapshot's vector that are not live in it die.
+    /// (b) a local live dot is killed if the snapshot's vector covers it and it is not live in the snapshot.
     BRemoveDead,
     /// (b) that includes dots learned during the session.
     BRemoveLearned,
@@ -44,19 +43,19 @@ pub enum Rule {
     FDropStaged,
     /// (g) the tail of the peer's log is applied in the same commit.
     GTail,
-    /// The change feed notes what a bulk changes.
+    /// The change feed records the changes of a bulk sync.
     FeedOfBulk,
-    /// A place in the feed is one of a history, not a number.
+    /// A feed cursor identifies a position in one history, not only a number.
     FeedTag,
-    /// Indexes are in step with what a bulk changes.
+    /// Indexes are updated with the changes of a bulk sync.
     IndexOfBulk,
     /// Two devices of a closed space agree on who was removed before data moves.
     RemovalsFirst,
-    /// What only a delta that does not count had killed lives again.
+    /// An entry that only a revoked delta had killed becomes live again.
     VoidKillsNothing,
-    /// What counts again because whoever took it back was removed is shown again.
+    /// A revoked delta takes effect again if the admin that revoked it is removed.
     CountsAgain,
-    /// Nothing is told of rows before what a removal makes of them is durable.
+    /// No rows are sent before the effect of a removal on them is durable.
     RecountFirst,
 }
 
@@ -91,7 +90,7 @@ impl Rule {
     ];
 }
 
-/// Which rule is left out, if any.
+/// The rule that is disabled, if any.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Planted {
     #[cfg(feature = "planted")]
@@ -99,19 +98,19 @@ pub struct Planted {
 }
 
 impl Planted {
-    /// Leaves `rule` out.
+    /// Disables `rule`.
     #[cfg(feature = "planted")]
     pub const fn without(rule: Rule) -> Self {
         Self { rule: Some(rule) }
     }
 
-    /// Whether `rule` is in force. Always, unless a test planted its absence.
+    /// Whether `rule` is in force. It is, unless a test disabled it.
     #[cfg(feature = "planted")]
     pub fn keeps(self, rule: Rule) -> bool {
         self.rule != Some(rule)
     }
 
-    /// Whether `rule` is in force. Always, unless a test planted its absence.
+    /// Whether `rule` is in force. Without the feature `planted`, it always is.
     #[cfg(not(feature = "planted"))]
     pub const fn keeps(self, _rule: Rule) -> bool {
         true
