@@ -1,6 +1,6 @@
 //! The frontier: the maximal dots of a causally closed history.
 //!
-//! A delta names its past by the author's frontier, usually one or two dots. A delta is named by its last dot.
+//! A delta lists its dependencies as the author's frontier, usually one or two dots. A delta is identified by its last dot.
 
 use alloc::collections::BTreeMap;
 
@@ -23,7 +23,7 @@ impl Frontier {
         self.0.iter().map(|(replica, seq)| Dot::new(*replica, *seq))
     }
 
-    /// How many dots it has.
+    /// The number of dots.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -37,7 +37,7 @@ impl Frontier {
         self.0.get(&dot.replica) == Some(&dot.seq)
     }
 
-    /// Adds a delta's last dot and takes away what that delta depends on. `covers_all` says that it depends on all of it.
+    /// Adds the last dot of a delta and removes its dependencies. With `covers_all`, the delta depends on the whole frontier.
     pub fn advance(&mut self, last: Dot, previous: u64, deps: &[Dot], covers_all: bool) {
         if covers_all {
             self.0.clear();
@@ -47,14 +47,14 @@ impl Frontier {
                 self.0.remove(&dep.replica);
             }
         }
-        // The author's own previous delta is always in its past, named or not.
+        // A delta always depends on its author's previous delta, even if it does not list it.
         if self.0.get(&last.replica).is_some_and(|seq| *seq <= previous) {
             self.0.remove(&last.replica);
         }
         self.0.insert(last.replica, last.seq);
     }
 
-    /// A maximal dot has another name from now on.
+    /// Replaces `old` with `new`, if `old` is in the frontier.
     pub fn rename(&mut self, old: Dot, new: Dot) {
         if self.contains(&old) {
             self.0.remove(&old.replica);
@@ -62,8 +62,8 @@ impl Frontier {
         }
     }
 
-    /// The frontier of two joined histories, each given with its vector from *before* the join: a maximal dot of one
-    /// side stays if the other side has not seen it, or holds it as maximal too.
+    /// The frontier of two joined histories, each given with its vector from *before* the join. A dot stays if the other side has not seen
+    /// it, or also has it in its frontier.
     pub fn join(&self, mine: &VersionVector, theirs: &Self, their_vv: &VersionVector) -> Self {
         let keep = |dot: &Dot, other: &Self, other_vv: &VersionVector| {
             !other_vv.contains(dot) || other.contains(dot)
@@ -82,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delta_takes_the_place_of_what_it_saw() {
+    fn a_delta_replaces_its_dependencies() {
         let mut frontier = Frontier::default();
         frontier.advance(dot(1, 1), 0, &[], false);
         frontier.advance(dot(2, 3), 0, &[], false);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_join_drops_what_the_other_side_has_gone_beyond() {
+    fn a_join_drops_dots_that_the_other_side_superseded() {
         // Mine: 1:2. Theirs: 2:1, written after seeing 1:1 only.
         let mine = Frontier::from_dots([dot(1, 2)]);
         let my_vv = VersionVector::from_iter([(ReplicaId::from_u128(1), 2)]);

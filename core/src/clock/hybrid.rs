@@ -2,13 +2,12 @@
 //!
 //! | bits | meaning |
 //! |---|---|
-//! | 63..16 | milliseconds since 1970, as far as the clock has been told |
+//! | 63..16 | milliseconds since 1970, the highest value seen |
 //! | 15..0 | counter, carrying into the milliseconds |
 //!
-//! A local event takes max(wall clock, last + 1), so its own history is ordered even while the wall clock stands still
-//! or runs backwards. A remote timestamp pulls the clock forward by at most [`CLOCK_AHEAD_MS`] beyond the local wall
-//! clock: a peer that claims the year 2099 is believed about its data and not about the time. Beyond that clamp
-//! timestamps do not order causally; version vectors do.
+//! A local event takes max(wall clock, last + 1), so local events are ordered even if the wall clock stops or runs backwards. A remote
+//! timestamp advances the clock to at most [`CLOCK_AHEAD_MS`] beyond the local wall clock. If a peer claims the year 2099, its data is
+//! accepted but its time is not. Beyond that clamp, only version vectors give the causal order.
 
 use core::fmt;
 
@@ -47,25 +46,25 @@ impl fmt::Debug for Timestamp {
 pub struct HybridClock(Timestamp);
 
 impl HybridClock {
-    /// A clock that has given or heard of `last`.
+    /// A clock whose latest timestamp is `last`.
     pub const fn new(last: Timestamp) -> Self {
         Self(last)
     }
 
-    /// The newest timestamp given or accepted. Persist it with each commit.
+    /// The latest timestamp issued or accepted. Persist it with each commit.
     pub const fn last(self) -> Timestamp {
         self.0
     }
 
     /// The timestamp of a local event, larger than every one before it.
     ///
-    /// Only a clock that was already told the last millisecond of the format stays there; ties then fall to dots.
+    /// The clock saturates at the largest timestamp of the format. Dots then break the ties.
     pub fn tick(&mut self, wall_ms: u64) -> Timestamp {
         self.0 = Timestamp(self.0.0.saturating_add(1)).max(Timestamp::from_millis(wall_ms));
         self.0
     }
 
-    /// Hears of a remote timestamp. Returns whether it was too far ahead of the wall clock to be believed.
+    /// Observes a remote timestamp. Returns whether it was too far ahead of the wall clock to be trusted.
     pub fn observe(&mut self, remote: Timestamp, wall_ms: u64) -> bool {
         let bound = Timestamp::from_millis(wall_ms.saturating_add(CLOCK_AHEAD_MS));
         self.0 = self.0.max(remote.min(bound));
@@ -86,7 +85,7 @@ mod tests {
             stamps.windows(2).all(|pair| pair[0] < pair[1])
         }
 
-        fn hearing_orders_what_follows_up_to_the_clamp(wall: u32, remote: u64) -> bool {
+        fn an_event_follows_an_observed_timestamp_up_to_the_clamp(wall: u32, remote: u64) -> bool {
             let (wall, remote) = (u64::from(wall), Timestamp(remote));
             let mut clock = HybridClock::default();
             let suspect = clock.observe(remote, wall);
@@ -96,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_liar_moves_the_clock_by_a_minute_at_most() {
+    fn a_remote_timestamp_moves_the_clock_by_a_minute_at_most() {
         let mut clock = HybridClock::default();
         assert!(clock.observe(Timestamp(u64::MAX), 1_000));
         assert_eq!(clock.last(), Timestamp::from_millis(61_000));
@@ -104,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_counter_carries_and_the_end_of_time_does_not_overflow() {
+    fn the_counter_carries_and_the_clock_saturates() {
         let mut clock = HybridClock::new(Timestamp((5 << 16) | 0xffff));
         assert_eq!(clock.tick(0), Timestamp::from_millis(6));
         let mut last = HybridClock::new(Timestamp(u64::MAX));

@@ -1,7 +1,7 @@
 //! Lamport's clock (Time, Clocks, and the Ordering of Events in a Distributed System, CACM 1978).
 //!
-//! A counter that is larger than every counter it has heard of: if a happened before b then C(a) < C(b), never the other
-//! way round. [`super::HybridClock`] is the same clock with milliseconds in its upper bits.
+//! Each event gets a count above all counts seen before. If a happened before b then C(a) < C(b), but the converse does not hold.
+//! [`super::HybridClock`] is the same clock with milliseconds in its upper bits.
 
 use serde::{Deserialize, Serialize};
 
@@ -15,7 +15,7 @@ impl Lamport {
         Self(count)
     }
 
-    /// The newest count given or heard of.
+    /// The highest count issued or observed.
     pub const fn now(self) -> u64 {
         self.0
     }
@@ -29,7 +29,7 @@ impl Lamport {
         self.0
     }
 
-    /// Hears of a time; the next event will be later.
+    /// Observes a remote time. The next event will be later.
     pub fn observe(&mut self, remote: u64) {
         self.0 = self.0.max(remote);
     }
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_event_is_later_than_everything_heard() {
+    fn an_event_is_later_than_all_observed_times() {
         let mut clock = Lamport::default();
         assert_eq!(clock.tick(), 1);
         clock.observe(7);

@@ -1,7 +1,7 @@
-//! Logical time: who has seen what, and a total order for what nobody ordered.
+//! Logical time: causality, and a total order for concurrent writes.
 //!
-//! Causality is decided by version vectors alone; a write kills what it saw. The hybrid clock only breaks ties among
-//! truly concurrent entries, so a wrong wall clock can never block, hide or reorder causally related writes.
+//! Version vectors alone decide causality: a write kills the entries that it saw. The hybrid clock only breaks ties among concurrent
+//! entries. So a wrong wall clock can never block, hide or reorder causally related writes.
 
 mod frontier;
 mod hybrid;

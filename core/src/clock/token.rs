@@ -1,15 +1,15 @@
-//! A token: what a replica has seen, small enough to hand over.
+//! Tokens: a short description of the changes that a replica has seen.
 //!
-//! Problem: an app writes on a phone and reads on a laptop, and wants to read its own write (read your writes), or nothing
-//! older than what it has read (monotonic reads). Between the two devices it can carry a few bytes.
+//! Problem: an app writes on a phone and reads on a laptop. It wants to read its own write (read your writes), or nothing older than it has
+//! read before (monotonic reads). It can carry a few bytes between the devices.
 //!
-//! Idea: the frontier. Histories are causally closed, so who holds the maximal dots holds all that lies in their past, and a
-//! write has everything in its past that its writer could see: the token of a write is one dot. Session guarantees by
-//! version vectors are older (Terry et al., Session Guarantees for Weakly Consistent Replicated Data, PDIS 1994); a frontier
-//! says the same in one to three dots, however many replicas ever wrote.
+//! Idea: use the frontier. Histories are causally closed, so a replica that has the maximal dots also has their whole past. A write depends
+//! on everything that its writer had seen, so the token of a write is one dot. Terry et al. give these guarantees with version vectors
+//! (Session Guarantees for Weakly Consistent Replicated Data, PDIS 1994). A frontier needs only one to three dots, however many replicas
+//! ever wrote.
 //!
-//! A frontier of more than sixteen dots travels in a delta as a digest of the whole vector. A token lists them all the same:
-//! a digest can be checked only by somebody who stands at exactly that vector, and a reader has usually gone beyond it.
+//! A delta replaces a frontier of more than sixteen dots with a digest of the whole vector. A token always lists the dots. Only a replica
+//! with exactly that vector can check a digest, and a reader is usually further ahead.
 //!
 //! | text | meaning |
 //! |---|---|
@@ -28,23 +28,22 @@ use crate::id::{Dot, ReplicaId, parse_hex, write_hex};
 
 const NOTHING: &str = "nothing";
 
-/// What somebody has seen. See the [module page](crate::clock). It is made of a frontier: none of its dots lies in the past
-/// of another.
+/// A set of seen changes. See the [module page](crate::clock). A token is a frontier: none of its dots depends on another.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Token(Frontier);
 
 impl Token {
-    /// What has seen this dot, and all that its writer had seen.
+    /// The token of a write. It covers the dot and everything that its writer had seen.
     pub fn of_write(dot: Dot) -> Self {
         Self(Frontier::from_dots([dot]))
     }
 
-    /// Its dots, in order: at most one for each replica.
+    /// The dots, in order: at most one for each replica.
     pub fn dots(&self) -> impl Iterator<Item = Dot> + '_ {
         self.0.dots()
     }
 
-    /// Whether it asks for nothing.
+    /// Whether this is the empty token, which every replica has seen.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -79,13 +78,13 @@ impl FromStr for Token {
         }
         let dot = |text: &str| {
             let (replica, seq) = text.split_once(':')?;
-            // As it is printed: neither a sign nor zeros before it.
+            // Accept only the printed form: no sign and no leading zeros.
             let seq = seq.parse().ok().filter(|_| matches!(seq.as_bytes(), [b'1'..=b'9', ..]))?;
             Some(Dot::new(ReplicaId::from_bytes(parse_hex(replica)?), seq))
         };
         let dots = text.split(',').map(dot).collect::<Option<alloc::vec::Vec<Dot>>>();
         let dots = dots.ok_or(CodecError::Malformed)?;
-        // In order and each replica once, as it is printed.
+        // Accept only the printed form: sorted, with each replica once.
         if dots.is_sorted_by(|one, next| one.replica < next.replica) {
             Ok(Self(Frontier::from_dots(dots)))
         } else {
@@ -128,7 +127,7 @@ mod tests {
     use super::*;
 
     properties! {
-        fn a_token_comes_back_from_its_text(dots: Vec<(u64, u64)>) -> bool {
+        fn a_token_round_trips(dots: Vec<(u64, u64)>) -> bool {
             let dots = dots.into_iter().map(|(replica, seq)| {
                 Dot::new(ReplicaId::from_u128(u128::from(replica) << 60), seq.max(1))
             });
@@ -140,13 +139,13 @@ mod tests {
                 && postcard::from_bytes::<Token>(&bytes).unwrap() == token
         }
 
-        fn what_is_no_token_is_refused(text: alloc::string::String) -> bool {
+        fn only_canonical_text_parses(text: alloc::string::String) -> bool {
             text.parse::<Token>().is_err() || text.parse::<Token>().unwrap().to_string() == text
         }
     }
 
     #[test]
-    fn it_is_short_and_names_each_replica_once() {
+    fn the_text_lists_each_replica_once_in_order() {
         let id = |number: u128| ReplicaId::from_u128(number);
         let token = Token::from(Frontier::from_dots([Dot::new(id(2), 7), Dot::new(id(1), 300)]));
         let text = "00000000000000000000000000000001:300,00000000000000000000000000000002:7";

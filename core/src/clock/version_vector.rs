@@ -1,7 +1,7 @@
 //! Version vectors (Parker et al., Detection of Mutual Inconsistency in Distributed Systems, 1983).
 //!
-//! Sequence numbers of a replica have no gaps here, ever: an entry `r -> n` means that every dot `r:1..=n` was received.
-//! "I have seen that dot and do not hold it" then means that it was killed, and no tombstone is needed.
+//! The sequence numbers of a replica never have gaps: an entry `r -> n` means that every dot `r:1..=n` was received. So a dot that was seen
+//! and is not live was killed, and no tombstone is needed.
 
 use alloc::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub enum Causality {
     After,
     /// The same history.
     Equal,
-    /// Each has something that the other has not.
+    /// Each history has changes that the other lacks.
     Concurrent,
 }
 
@@ -52,7 +52,7 @@ impl VersionVector {
         Dot::new(replica, *seq)
     }
 
-    /// Counts every dot of `replica` up to `seq` as received. Never goes back.
+    /// Counts every dot of `replica` up to `seq` as received. The count never decreases.
     pub fn observe(&mut self, replica: ReplicaId, seq: u64) {
         if seq > self.seq(&replica) {
             self.0.insert(replica, seq);
@@ -99,7 +99,7 @@ impl VersionVector {
         self.0.is_empty()
     }
 
-    /// A hash that names this vector.
+    /// A hash that identifies this vector.
     pub fn digest(&self) -> VectorDigest {
         digest_of(self.iter())
     }
@@ -143,7 +143,7 @@ mod tests {
             ab == ba && ab.digest() == ba.digest() && ab.covers(&a) && ab.covers(&b) && tight
         }
 
-        fn compare_is_what_covers_says(a: (u8, u8), b: (u8, u8)) -> bool {
+        fn compare_is_antisymmetric(a: (u8, u8), b: (u8, u8)) -> bool {
             let (a, b) = (vector(&[a.0, a.1]), vector(&[b.0, b.1]));
             let mirrored = match a.compare(&b) {
                 Causality::Before => Causality::After,

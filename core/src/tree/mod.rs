@@ -23,12 +23,12 @@ pub(crate) const LEAF_DOTS: usize = 256;
 /// A node's children cover `2^RADIX_BITS` times fewer seqs.
 pub(crate) const RADIX_BITS: u32 = 4;
 
-/// One replica as the tree sees it.
+/// The node of one replica in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ReplicaNode {
-    /// Who.
+    /// The replica id.
     pub replica: ReplicaId,
-    /// How many of its dots are known.
+    /// The number of its dots that are known.
     pub seq: u64,
     /// Its chain at `seq`.
     pub chain: Chain,
@@ -36,7 +36,7 @@ pub struct ReplicaNode {
     pub live: [u8; 32],
 }
 
-/// The hash over one replica's live dots, given by rising seq, none above `seq`.
+/// The hash over one replica's live dots. They must be sorted by seq, and none may exceed `seq`.
 pub fn live_root(seq: u64, dots: &[(u64, ContentHash)]) -> [u8; 32] {
     debug_assert!(dots.windows(2).all(|pair| pair[0].0 < pair[1].0));
     live_node(top_bits(seq), dots)
@@ -58,7 +58,7 @@ fn live_node(bits: u32, dots: &[(u64, ContentHash)]) -> [u8; 32] {
     live_inner(children.map(|child| (index(&child[0]), live_node(shift, child))))
 }
 
-/// The hash of a leaf, of its dots by rising seq.
+/// The hash of a leaf. The dots must be sorted by seq.
 pub(crate) fn live_leaf(dots: &[(u64, ContentHash)]) -> [u8; 32] {
     hash_written(domain::TREE, 1 + dots.len() * 24, |bytes| {
         bytes.push(0);
@@ -69,7 +69,7 @@ pub(crate) fn live_leaf(dots: &[(u64, ContentHash)]) -> [u8; 32] {
     })
 }
 
-/// The hash of an inner node, of its children that are not empty, by rising index.
+/// The hash of an inner node, from its non-empty children sorted by index.
 pub(crate) fn live_inner(children: impl Iterator<Item = (u8, [u8; 32])>) -> [u8; 32] {
     let mut bytes = alloc::vec![1];
     for (index, child) in children {
@@ -80,7 +80,7 @@ pub(crate) fn live_inner(children: impl Iterator<Item = (u8, [u8; 32])>) -> [u8;
 }
 
 impl ReplicaNode {
-    /// Where it stands in the top, and its hash.
+    /// The node's position in the top tree, and its hash.
     pub(crate) fn hashed(&self) -> ([u8; 32], [u8; 32]) {
         let parts: [&[u8]; 5] =
             [&[2], self.replica.as_bytes(), &self.seq.to_le_bytes(), &self.chain.0, &self.live];
@@ -100,7 +100,7 @@ pub(crate) fn top(nodes: &[([u8; 32], [u8; 32])]) -> Root {
     Root(top_node(0, nodes))
 }
 
-/// The node over the replicas that share the first `depth` nibbles of their place.
+/// The node over the replicas that share the first `depth` nibbles of their position.
 fn top_node(depth: usize, nodes: &[([u8; 32], [u8; 32])]) -> [u8; 32] {
     match nodes {
         [] => [0; 32],
@@ -185,8 +185,8 @@ mod tests {
         assert_eq!(live_root(60_000, &dots(&seqs)), live_root(65_535, &dots(&seqs)));
     }
 
-    /// With XOR of entry hashes 120 chosen entries that cancel were found in a third of a millisecond. Here the parts
-    /// are concatenated under a hash, so two small sets never share a root.
+    /// With an XOR of entry hashes, 120 entries that cancel were found in a third of a millisecond. The tree hashes the concatenated parts
+    /// instead, so two small sets never share a root.
     #[test]
     fn all_pairs_of_small_sets_differ() {
         let mut seen = BTreeSet::new();
