@@ -1,18 +1,18 @@
-//! When to try again.
+//! Backoff: when to retry.
 //!
-//! Problem: whoever tries again at once, and again, keeps a service down that is trying to get up. Those who doubled their
-//! pauses since they all failed at the same moment still come at the same moments.
+//! Problem: immediate retries keep a recovering service down. Doubling the pause is not enough, because clients that failed together still
+//! retry together.
 //!
-//! Idea: exponential backoff with full jitter (Brooker, Exponential backoff and jitter, AWS Architecture Blog, 2015). The pause is
-//! drawn evenly from the whole range up to a bound that doubles with each failure. Here the range begins at the first pause, not
-//! at zero: what refuses at once must not be asked at once.
+//! Idea: exponential backoff with full jitter (Brooker, Exponential backoff and jitter, AWS Architecture Blog, 2015). The pause is drawn
+//! uniformly from a range whose upper bound doubles with each failure. Here the range starts at the first pause instead of zero, so a
+//! service that fails fast is never retried immediately.
 
 use core::time::Duration;
 
-/// Pauses between tries: from `first` up to twice that after one failure, up to four times that after two, and so on, never longer
-/// than `longest`.
+/// Pauses between retries. A pause is at least `first` and at most `longest`. Its upper bound is twice `first` after one failure, four
+/// times after two, and so on.
 ///
-/// It holds no count, so whoever keeps one, in memory or in a row, can ask at any time.
+/// The caller counts the failures, in memory or in a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Backoff {
     first: Duration,
@@ -20,18 +20,17 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// The least pause there is, and the longest; `longest` wins if it is the shorter one.
+    /// A backoff between two bounds. If `longest` is less than `first`, every pause is `longest`.
     pub const fn new(first: Duration, longest: Duration) -> Self {
         Self { first, longest }
     }
 
-    /// The pause after so many `failures` in a row, the one just seen included; after none it is as after one. `draw` is any random
-    /// number, a new one each time.
+    /// The pause after `failures` consecutive failures, including the latest. Zero counts as one. `draw` must be a fresh random number.
     pub fn pause(&self, failures: u32, draw: u64) -> Duration {
         let doublings = failures.clamp(1, 31);
         let most = self.first.saturating_mul(1 << doublings).min(self.longest);
         let least = self.first.min(most);
-        // The high half of a product is evenly below its factor.
+        // Scale the range by a uniform 32-bit fraction.
         let above = (most - least).as_nanos().saturating_mul(u128::from(draw >> 32)) >> 32;
         least + Duration::from_nanos(u64::try_from(above).unwrap_or(u64::MAX))
     }
@@ -65,7 +64,7 @@ mod tests {
     fn the_whole_range_is_used_from_the_first_failure_on() {
         let backoff = Backoff::new(millis(100), millis(1_000));
         let ends = |failures| [0, u64::MAX].map(|draw| backoff.pause(failures, draw).as_millis());
-        assert_eq!(ends(0), [100, 199], "those who lost the same peer do not come back together");
+        assert_eq!(ends(0), [100, 199], "clients that lost the same peer do not retry together");
         assert_eq!(ends(1), [100, 199]);
         assert_eq!(ends(2), [100, 399]);
         assert_eq!(ends(9), [100, 999]);

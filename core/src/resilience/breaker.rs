@@ -1,13 +1,13 @@
-//! Whether trying is worth anything now.
+//! Circuit breaker: whether a call is worth trying now.
 //!
-//! Problem: a service that hangs costs each caller its whole patience, and the calls that pile up there are missed elsewhere.
+//! Problem: a service that hangs costs each caller a full timeout, and the waiting calls hold resources that other work needs.
 //!
-//! Idea: a circuit breaker (Nygard, Release It!, 2007). It is *closed* while calls pass. After some failures in a row it *opens*:
-//! for a while calls are refused at once. Then it is *half-open*: a few calls go through as probes. When all of them succeed it
-//! closes, when one fails it opens again.
+//! Idea: a circuit breaker (Nygard, Release It!, 2007). While it is *closed*, calls pass. After several consecutive failures it *opens*,
+//! and refuses calls for a pause. Then it is *half-open*, and a few calls pass as probes. It closes if all probes succeed, and opens again
+//! if one fails.
 //!
-//! Each call is known by the state that it began in, so the end of one that began long ago says nothing about now. Ends may be
-//! missing too, when whoever called was cancelled: probes that do not end make room for others after the same while.
+//! Each call records the state in which it began, and its result is ignored in any later state. A cancelled call may never report a result.
+//! So unfinished probes make room for new ones after another pause.
 
 use core::time::Duration;
 
@@ -16,11 +16,11 @@ use thiserror::Error;
 /// When a [`Breaker`] opens, and how it closes again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct BreakerSettings {
-    /// Failures in a row that open it. More forgive more, and cost more time on what is down.
+    /// Consecutive failures that open the breaker. A higher number tolerates more errors, but wastes more time on a service that is down.
     pub failures: u32,
-    /// How long nothing is tried then: about as long as what fails needs to come back.
+    /// How long the breaker stays open. Choose about the time that the service needs to recover.
     pub pause: Duration,
-    /// Probes that must succeed, and that go through at most, before it closes.
+    /// The number of probes that pass while the breaker is half-open. All must succeed before it closes.
     pub probes: u32,
 }
 
@@ -30,12 +30,12 @@ impl Default for BreakerSettings {
     }
 }
 
-/// A circuit breaker for one service, or one peer. Ask before each call, and tell how it ended.
+/// A circuit breaker for one service or peer. Use [`Breaker::begin`] before each call and [`Breaker::end`] after it.
 #[derive(Clone, Debug, Default)]
 pub struct Breaker {
     settings: BreakerSettings,
     state: State,
-    /// Counts the states, so that each call is known by its own.
+    /// The number of state changes. It identifies the state in which a call began.
     states: u64,
 }
 
@@ -52,29 +52,29 @@ impl Default for State {
     }
 }
 
-/// A call that may be made. Hand it back to [`Breaker::end`]; one that is dropped counts neither way.
-#[must_use = "tell the breaker how the call ended"]
+/// A permitted call. Pass it to [`Breaker::end`]. A dropped call counts as neither success nor failure.
+#[must_use = "pass the call to `Breaker::end`"]
 #[derive(Debug, PartialEq, Eq)]
 pub struct Call {
     state: u64,
 }
 
-/// A call that is not worth making. Nothing has changed.
+/// The breaker refused a call. Nothing has changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
-#[error("it failed too often in a row and is left alone for a while")]
+#[error("calls are paused after too many consecutive failures")]
 pub struct Refused {
-    /// When it is worth asking again, by the clock that the breaker is told.
+    /// When to retry, on the clock that the breaker is given.
     pub until: Duration,
 }
 
 impl Breaker {
-    /// A closed one. At least one failure opens it, and at least one probe closes it.
+    /// A closed breaker. `failures` and `probes` are raised to at least 1.
     pub fn new(settings: BreakerSettings) -> Self {
         let (failures, probes) = (settings.failures.max(1), settings.probes.max(1));
         Self { settings: BreakerSettings { failures, probes, ..settings }, ..Self::default() }
     }
 
-    /// Asks whether to make a call now.
+    /// Starts a call, unless the breaker refuses it.
     pub fn begin(&mut self, now: Duration) -> Result<Call, Refused> {
         match self.state {
             State::Open { until } if now < until => return Err(Refused { until }),
@@ -84,7 +84,7 @@ impl Breaker {
                 if now < until {
                     return Err(Refused { until });
                 }
-                // The same state: those that are under way may take longer than a pause, and count all the same.
+                // Keep the state number, so that probes that take longer than a pause still count.
                 self.state = State::HalfOpen { since: now, begun: succeeded, succeeded };
             }
             State::Closed { .. } | State::HalfOpen { .. } => {}
@@ -95,7 +95,7 @@ impl Breaker {
         Ok(Call { state: self.states })
     }
 
-    /// Tells how a call ended.
+    /// Records the result of a call.
     pub fn end(&mut self, call: Call, is_success: bool, now: Duration) {
         if call.state != self.states {
             return;
@@ -115,7 +115,7 @@ impl Breaker {
                 }
             }
             State::HalfOpen { .. } => self.open(now),
-            State::Open { .. } => unreachable!("no call begins while it is open"),
+            State::Open { .. } => unreachable!("no call begins while the breaker is open"),
         }
     }
 
@@ -178,11 +178,11 @@ mod tests {
         breaker.end(bad, false, PAUSE);
         assert_eq!(breaker.begin(PAUSE), Err(Refused { until: 2 * PAUSE }));
         breaker.end(good, true, PAUSE);
-        assert!(breaker.is_open(PAUSE), "it began before the failure");
+        assert!(breaker.is_open(PAUSE), "the good probe began before the failure");
     }
 
     #[test]
-    fn calls_that_began_before_it_opened_say_nothing() {
+    fn calls_that_began_before_it_opened_are_ignored() {
         let mut breaker = Breaker::default();
         let late: Vec<_> = (0..20).map(|_| breaker.begin(Duration::ZERO).expect("closed")).collect();
         late.into_iter().for_each(|call| breaker.end(call, false, Duration::ZERO));
@@ -199,7 +199,7 @@ mod tests {
         assert!(breaker.begin(2 * PAUSE).is_ok());
     }
 
-    /// Found by reading: each pause began another half-open state, in which probes that took longer than a pause did not count.
+    /// Regression: each pause started a new half-open state, so probes that took longer than a pause did not count.
     #[test]
     fn probes_that_take_longer_than_a_pause_close_it() {
         let mut breaker = opened();
@@ -210,8 +210,8 @@ mod tests {
     }
 
     properties! {
-        /// Whatever happens: it never refuses for longer than its pause, and a service that is well again is called again.
-        fn it_always_comes_back(steps: Vec<(u8, Option<bool>)>) -> bool {
+        /// The breaker never refuses for longer than its pause, and closes once the service has recovered.
+        fn the_breaker_always_recovers(steps: Vec<(u8, Option<bool>)>) -> bool {
             let (mut breaker, mut now) = (Breaker::default(), Duration::ZERO);
             for (seconds, outcome) in steps {
                 now += Duration::from_secs(u64::from(seconds));

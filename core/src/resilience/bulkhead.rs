@@ -1,31 +1,30 @@
-//! How much one of many may take.
+//! Bulkhead: a limit on each user's share of a resource.
 //!
-//! Problem: ten peers share a number of workers, sockets or slots. One of them is slow, so what it takes it holds for long, and
-//! soon it holds everything.
+//! Problem: ten peers share a pool of workers, sockets or slots. A slow peer holds its slots for long, and soon holds all of them.
 //!
-//! Idea: bulkheads (Nygard, Release It!, 2007), the walls in a ship that keep one hole from sinking it. Each has a share that is
-//! less than the whole. Whoever is turned away waits, or does without; the others do not notice.
+//! Idea: bulkheads (Nygard, Release It!, 2007), named after the walls that keep one leak from sinking a ship. Each peer may use only a part
+//! of the pool. A peer at its limit waits or gives up, and the others are not affected.
 
 use alloc::vec::Vec;
 
-/// Places that several share, none of them more than a part.
+/// A shared pool of slots, with a limit for each user.
 #[derive(Clone, Debug)]
 pub struct Bulkhead<K> {
     all: usize,
     each: usize,
     taken: usize,
-    /// In order. Whoever holds nothing is not in it, so strangers that come and go leave nothing behind.
+    /// Slots by user, sorted. Users without a slot are not listed, so past users take no memory.
     by: Vec<(K, usize)>,
 }
 
 impl<K: Ord> Bulkhead<K> {
-    /// `all` places, of which nobody holds more than `each`.
+    /// A pool of `all` slots, of which one user holds at most `each`.
     pub const fn new(all: usize, each: usize) -> Self {
         Self { all, each, taken: 0, by: Vec::new() }
     }
 
-    /// Takes a place for `who`; `false` when its share, or everything, is taken. Whoever got one is to [`Self::leave`].
-    #[must_use = "a place that was taken is to be given back"]
+    /// Takes a slot for `who`. Returns `false` if its share or the pool is exhausted. Release the slot with [`Self::leave`].
+    #[must_use = "a slot that was taken must be released"]
     pub fn enter(&mut self, who: K) -> bool {
         let found = self.by.binary_search_by(|(other, _)| other.cmp(&who));
         let held = found.map_or(0, |at| self.by[at].1);
@@ -40,7 +39,7 @@ impl<K: Ord> Bulkhead<K> {
         true
     }
 
-    /// Gives a place of `who` back, if it has any.
+    /// Releases one slot of `who`, if it has any.
     pub fn leave(&mut self, who: &K) {
         let Ok(at) = self.by.binary_search_by(|(other, _)| other.cmp(who)) else { return };
         self.taken -= 1;
@@ -50,7 +49,7 @@ impl<K: Ord> Bulkhead<K> {
         }
     }
 
-    /// How many places are taken.
+    /// The number of slots in use.
     pub const fn taken(&self) -> usize {
         self.taken
     }
@@ -63,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_that_keeps_all_it_gets_leaves_the_rest_to_others() {
+    fn a_slow_user_leaves_slots_for_others() {
         let mut workers = Bulkhead::new(8, 2);
         assert_eq!((0..100).filter(|_| workers.enter("slow")).count(), 2);
         for _ in 0..100 {
@@ -71,11 +70,11 @@ mod tests {
             workers.leave(&"quick");
         }
         let others = ["a", "b", "c", "d"].into_iter().flat_map(|who| [who; 3]);
-        assert_eq!(others.filter(|who| workers.enter(who)).count(), 6, "eight are all");
+        assert_eq!(others.filter(|who| workers.enter(who)).count(), 6, "the pool has eight slots");
     }
 
     properties! {
-        fn the_bounds_hold_and_everything_comes_back(all: u8, each: u8, steps: Vec<(u8, bool)>) -> bool {
+        fn the_bounds_hold_and_all_slots_are_released(all: u8, each: u8, steps: Vec<(u8, bool)>) -> bool {
             let (all, each) = (usize::from(all % 16), usize::from(each % 4));
             let (mut bulkhead, mut held) = (Bulkhead::new(all, each), Vec::<u8>::new());
             for (who, enters) in steps {

@@ -1,56 +1,54 @@
-//! Whether somebody who should speak now and then is gone, or only late.
+//! Failure detection: whether a peer that sends heartbeats is down, or only late.
 //!
-//! Problem: a fixed timeout is wrong twice. On a good link it waits far longer than it needs to, and on a bad one it buries
-//! the living.
+//! Problem: no fixed timeout fits all links. It waits too long on a good link, and declares live peers dead on a bad one.
 //!
-//! Idea: the phi accrual failure detector (Hayashibara, Défago, Yared, Katayama, SRDS 2004). It gives no verdict but a suspicion that
-//! grows with the silence: phi = -log10 of the chance that somebody who is there has been silent for so long, by what was seen so
-//! far. Whoever acts at phi 8 is wrong in one of a hundred million silences, on whatever link.
+//! Idea: the phi accrual failure detector (Hayashibara, Défago, Yared, Katayama, SRDS 2004). It reports a suspicion that grows with the
+//! silence: phi = -log10 of the probability that a live peer is silent for this long, given the history. Acting at phi 8 is wrong once in a
+//! hundred million silences, on any link.
 //!
-//! The paper takes the times between two beats for normally distributed. They are not where beats get lost: a gap is then one, two
-//! or three periods long, and one lost beat after a calm hour looks like the end. So this one knows the period, and learns two
-//! things apart: how much the time of a beat varies, which is normal, and how many beats never arrive. The chance of a silence
-//! is that of any number of losses with a late beat behind them:
+//! The paper assumes that the gaps between beats are normally distributed. That fails when beats are lost: a gap is then one, two or three
+//! periods long. One lost beat after a calm hour would look like a failure. So this detector knows the period, and estimates two things
+//! separately: the normally distributed jitter, and the loss rate. A silence is any number of lost beats followed by a late one:
 //!
 //! ```text
 //! P(silent for t) = sum over k of (1 - loss) * loss^k * normal tail((t - mean - k * period) / deviation)
 //! ```
 //!
-//! Instead of the paper's window of samples old ones fade, so that it takes a few numbers for each peer.
+//! The paper keeps a window of samples. Here old samples decay instead, so each peer needs only a few numbers.
 
 use core::f64::consts::SQRT_2;
 use core::time::Duration;
 
-/// Beats that count: what is older has faded to a third. Also how sure it can get: one lost beat in so many is always expected.
+/// The decay constant, in beats: a sample of this age has about a third of its weight. At least one loss in this many beats is always
+/// expected.
 const MEMORY: f64 = 100.0;
-/// What is believed at first is worth so many beats: on time, and none of them lost.
+/// The weight of the initial estimate, in beats. It assumes punctual beats and no loss.
 const FIRST_BEATS: f64 = 30.0;
-/// More lost beats in a row are an absence, and no news about the link.
+/// The most losses counted for one gap. A longer gap is an outage, and does not describe the link.
 const MOST_LOST: f64 = 8.0;
-/// The time of a beat varies by that part of the period at least: machines pause now and then.
+/// The minimum deviation, as a fraction of the period. Machines pause occasionally.
 const LEAST_DEVIATION: f64 = 0.05;
-/// Further from the mean than so many deviations nothing normal happens.
+/// The normal tail is taken as zero beyond this many deviations.
 const FAR: f64 = 8.0;
 
-/// Suspects a peer, a service or a worker that is to be heard once in each period.
+/// A failure detector for a peer, service or worker that sends one heartbeat in each period.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PhiDetector {
     heard: Duration,
-    /// In milliseconds, as are the next two: how often beats are sent, how long after the one before the next one comes if none
-    /// is lost, and the variance of that.
+    /// The interval at which beats are sent, the mean gap when none is lost, and its variance. All are based on milliseconds.
     period: f64,
     mean: f64,
     variance: f64,
-    /// Beats that came or should have come, and those that did not; both fade.
+    /// Decaying counts of expected beats and of lost beats.
     beats: f64,
     lost: f64,
 }
 
 impl PhiDetector {
-    /// Where it is time to act on a suspicion, unless a mistake costs next to nothing, or very much.
+    /// The default threshold for phi. Choose another only if a false alarm is very cheap or very costly.
     pub const SUSPECT: f64 = 8.0;
 
-    /// Somebody who was heard `now` and is to be heard again once in each `period`, which is at least a millisecond.
+    /// A detector whose first beat arrived at `now`. `period` is raised to at least a millisecond.
     pub fn new(period: Duration, now: Duration) -> Self {
         let period = millis(period).max(1.0);
         let deviation = period / 4.0;
@@ -64,7 +62,7 @@ impl PhiDetector {
         }
     }
 
-    /// It was heard.
+    /// Records a heartbeat.
     pub fn heard(&mut self, now: Duration) {
         let gap = millis(now.saturating_sub(self.heard));
         self.heard = self.heard.max(now);
@@ -72,32 +70,31 @@ impl PhiDetector {
         let keep = 1.0 - 1.0 / MEMORY;
         self.beats = self.beats * keep + 1.0 + lost;
         self.lost = self.lost * keep + lost;
-        // After an absence, or from somebody who speaks more often than was said.
+        // Cap the sample after an outage. It is negative if beats come faster than the period.
         let off = (gap - lost * self.period).min(2.0 * self.period) - self.mean;
-        // A plain mean at first, which fades later.
+        // This is a plain mean at first, and a decaying mean later.
         let weight = 1.0 / self.beats.min(MEMORY);
         self.mean += weight * off;
         self.variance = (1.0 - weight) * (self.variance + weight * off * off);
     }
 
-    /// When it was heard last.
+    /// The time of the last heartbeat.
     pub fn last_heard(&self) -> Duration {
         self.heard
     }
 
-    /// How suspicious its silence is: 1 means that one silence of ten is as long, 2 one of a hundred. It never falls while nothing
-    /// is heard.
+    /// The suspicion level: 1 means that one silence in ten is this long, 2 means one in a hundred. It never falls between heartbeats.
     pub fn phi(&self, now: Duration) -> f64 {
         let chance = self.chance(millis(now.saturating_sub(self.heard)));
         -libm::log10(chance.clamp(f64::MIN_POSITIVE, 1.0))
     }
 
-    /// Whether it is gone, as far as anybody can tell.
+    /// Whether phi has reached [`Self::SUSPECT`].
     pub fn is_suspect(&self, now: Duration) -> bool {
         self.phi(now) >= Self::SUSPECT
     }
 
-    /// When it will be suspected if it stays silent.
+    /// The time at which the peer becomes suspect if no heartbeat arrives.
     pub fn suspect_at(&self) -> Duration {
         let lost = Self::SUSPECT / -libm::log10(self.loss()) + 1.0;
         let most = 1.0 + self.mean + FAR * self.deviation() + lost * self.period;
@@ -120,11 +117,11 @@ impl PhiDetector {
         libm::sqrt(self.variance).clamp(LEAST_DEVIATION * self.period, self.period)
     }
 
-    /// The chance that somebody who is there is silent for so many milliseconds.
+    /// The probability that a live peer is silent for this many milliseconds.
     fn chance(&self, silent: f64) -> f64 {
         let (loss, deviation) = (self.loss(), self.deviation());
         let due = |at: f64| libm::ceil((at - self.mean) / self.period).max(0.0);
-        // Beats before `first` would be here by now, and those from `last` on nobody expects yet. So few terms are left.
+        // Beats before `first` would have arrived by now, and beats from `last` on are not due yet. Only a few terms remain.
         let (first, last) = (due(silent - FAR * deviation), due(silent + FAR * deviation));
         let (mut chance, mut beat) = (libm::pow(loss, last), first);
         while beat < last {
@@ -150,7 +147,7 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    /// One that beats each second, while `is_lost` says which beats never arrive.
+    /// A detector after `beats` heartbeats, one each second. `is_lost` selects those that never arrive.
     fn after(beats: u32, is_lost: impl Fn(u32) -> bool) -> PhiDetector {
         let mut detector = PhiDetector::new(SECOND, Duration::ZERO);
         (1..=beats).filter(|beat| !is_lost(*beat)).for_each(|beat| detector.heard(beat * SECOND));
@@ -162,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn it_waits_as_long_as_the_link_asks_for() {
+    fn the_timeout_adapts_to_the_link() {
         let (calm, lossy) = (after(1000, |_| false), after(1000, |beat| beat % 10 < 3));
         assert!((3.0..5.0).contains(&patience(&calm)), "{}", patience(&calm));
         assert!((14.0..18.0).contains(&patience(&lossy)), "{}", patience(&lossy));
@@ -171,7 +168,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absence_says_little_about_the_link() {
+    fn an_outage_barely_changes_the_timeout() {
         let mut detector = after(1000, |_| false);
         detector.heard(100_000 * SECOND);
         assert!(patience(&detector) < 10.0, "{}", patience(&detector));
@@ -180,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_runs_backwards_and_a_period_of_nothing_do_no_harm() {
+    fn a_backward_clock_and_a_zero_period_are_harmless() {
         let mut detector = PhiDetector::new(Duration::ZERO, SECOND);
         detector.heard(Duration::ZERO);
         assert_eq!(detector.last_heard(), SECOND);
@@ -191,8 +188,7 @@ mod tests {
     }
 
     properties! {
-        /// Whatever the gaps were: suspicion only grows with the silence, from next to nothing to certainty, and `suspect_at` says
-        /// when it is enough.
+        /// For any history, suspicion grows with the silence from almost zero to certainty. `suspect_at` is when it reaches the threshold.
         fn suspicion_grows_with_silence(gaps: Vec<u16>, silences: Vec<u32>) -> bool {
             let (mut detector, mut now) = (PhiDetector::new(SECOND, Duration::ZERO), Duration::ZERO);
             for gap in gaps {
