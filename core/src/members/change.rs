@@ -1,4 +1,4 @@
-//! What a device says of who is a member: records that it signs, all of one change or none.
+//! Membership changes that this device makes. Each change signs and adds all of its records, or none.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -36,7 +36,7 @@ impl Members {
         })
     }
 
-    /// The invitations that can still be used at a time.
+    /// The invitations that are still usable at `now_ms`.
     pub fn invitations(&self, now_ms: u64) -> Vec<Invitation> {
         self.open_invitations().map(|(_, it)| it).filter(|it| it.until_ms >= now_ms).collect()
     }
@@ -54,7 +54,7 @@ impl Members {
         if removals.is_empty() { Err(Refused::Used) } else { self.say(removals, identity) }
     }
 
-    /// Lets a device in, or gives it another role beside the one that it has.
+    /// Admits a device, or grants it a role in addition to its current one.
     pub fn grant(
         &mut self,
         device: DeviceKey,
@@ -66,7 +66,7 @@ impl Members {
         self.grant_by(by, device, role, name, identity)
     }
 
-    /// The same under a record of this device, or of an admin below it.
+    /// Like [`Members::grant`], under a given record of this device or of an admin below it.
     fn grant_by(
         &mut self,
         by: RecordId,
@@ -75,7 +75,8 @@ impl Members {
         name: &str,
         identity: &dyn Identity,
     ) -> Result<Vec<Record>, Refused> {
-        // Larger than that of any that was removed, also of one that a backup does not know of, most likely.
+        // The number must exceed that of every removed grant. The record count makes that likely even for grants that a restored backup
+        // lacks.
         let before = self.records.values().filter_map(|record| match &record.body {
             Body::Grant { by: other, device: of, number, .. } if (other, of) == (&by, &device) => {
                 Some(*number)
@@ -87,7 +88,7 @@ impl Members {
         self.say([Body::Grant { by, device, role, name: called(name), number }], identity)
     }
 
-    /// Invites whoever holds the secret of `key`, once, until a time in milliseconds since 1970.
+    /// Creates a single-use invitation for the holder of the secret of `key`. It expires at `until_ms`, in milliseconds since 1970.
     pub fn invite(
         &mut self,
         key: DeviceKey,
@@ -99,8 +100,10 @@ impl Members {
         self.say([Body::Invite { by, key, role, until_ms }], identity)
     }
 
-    /// Lets in a device that has shown the secret of an invitation, and ends that. The device is below whoever invited it, or somebody
-    /// could bring in a second one that stays when it is removed itself. For that, this device has to be above that admin, or below.
+    /// Admits a device that has proved the secret of an invitation, and marks the invitation as used.
+    ///
+    /// The new device is placed below the inviting admin. Otherwise an admin could add a second device that survives the admin's removal.
+    /// So this device must be above or below the inviting admin.
     pub fn redeem(
         &mut self,
         key: &DeviceKey,
@@ -114,7 +117,7 @@ impl Members {
             Body::Invite { by, key: of, role, until_ms } if of == key => Some((*id, *by, *role, *until_ms)),
             _ => None,
         });
-        // Another admin may have made one for the same key: it takes this one from nobody above it.
+        // Another admin may have invited the same key. The invitation nearest to the owner wins.
         let invited =
             invited.filter(|(id, ..)| self.is_valid(id)).min_by_key(|(id, ..)| (self.chain(id).count(), *id));
         let (of, host, role, until_ms) = invited.ok_or(Refused::Used)?;
@@ -132,8 +135,10 @@ impl Members {
         Ok(news)
     }
 
-    /// Removes a device: all that lets it in, or nothing. Of what it wrote, and of what those wrote whom it let in, that counts
-    /// which is known here. Who has left by itself can be removed too, and has no say from then on.
+    /// Removes a device by removing all of its grants, or fails without a change.
+    ///
+    /// Writes of the device, and of the devices below it, stay valid as far as this device has them. A device that has left can still be
+    /// removed, which ends its authority over others.
     pub fn remove(
         &mut self,
         device: &DeviceKey,
@@ -148,8 +153,9 @@ impl Members {
         self.say(removals.collect::<Vec<_>>(), identity)
     }
 
-    /// Records that let a device in, each with the one above it that lets `own` say something about it: one for each that counts, or
-    /// nothing; and of those that it has left by itself, those for which there is one.
+    /// Pairs each grant in `held` with a grant of `own` that has authority over it.
+    ///
+    /// Fails if a valid grant has no such pair. Grants that have already ended are skipped if they have none.
     pub(super) fn under(
         &self,
         held: Vec<RecordId>,
@@ -171,8 +177,9 @@ impl Members {
         }
     }
 
-    /// How much is known of the ids under a record, and under those that rest on it, as far as it counts now: what counts no more is
-    /// not to count again because whoever said so is removed.
+    /// The last known seq of each replica id under the grant `of` and the grants below it.
+    ///
+    /// Revoked writes are left out, so that they stay revoked when the admin that revoked them is removed.
     pub(super) fn known_under(&self, of: &RecordId, written: &Written) -> Ended {
         let below = self.writing(|id| self.chain(id).any(|above| above == *of));
         let known = written.0.iter().filter_map(|(grant, replica, seq)| {
@@ -181,7 +188,7 @@ impl Members {
         });
         let mut known: Vec<(u64, u64, ReplicaId)> = known.collect();
         known.sort_unstable();
-        // Nobody who means well has so many. Whoever has leaves room for the first ids of others.
+        // Only a malicious device has more ids than fit. Rank the ids within each grant, so that it cannot crowd out other devices.
         let (mut rank, mut last) = (0, None);
         for (grant, ..) in &mut known {
             rank = if last.replace(*grant) == Some(*grant) { rank + 1 } else { 0 };
@@ -203,7 +210,7 @@ impl Members {
         let mut said = vec![];
         for body in bodies {
             let record = Record::sign(&self.space, body, identity);
-            // Whoever is to be removed can be, as long as there is any room.
+            // Removals and quotas may use the reserve above `MEMBER_BYTES_MADE`.
             let sort = after.sort(&record.body);
             if record.body.place().is_none() && after.sorts[sort] + record.size() > MEMBER_BYTES_MADE {
                 return Err(Refused::Full);

@@ -1,31 +1,29 @@
-//! Before two devices sync a closed space: who is there, and may it have anything?
+//! The membership handshake, which two devices run before they sync a closed space.
 //!
-//! Problem: whoever knows where a node listens can dial it, and whoever was removed still knows the name of the space.
+//! Problem: any device that knows a node's address can dial it, and a removed member still knows the id of the space.
 //!
-//! Idea: both ends prove on the stream whose device they are, then bring the records of who may do what to the same state, and
-//! only then anything of the [engine](crate::engine) goes over the stream. A proof is a signature over the space, the keys of both ends of the
-//! stream as its transport proved them, that of whoever opened it first, and a nonce: it is worth nothing on another stream, to somebody
-//! in between, or to whoever sends it back.
+//! Idea: both ends prove their device key on the stream, then exchange membership records. Only then does the stream carry frames of the
+//! [engine](crate::engine). A proof signs the space, a nonce and the transport keys of both ends, the initiator's first. So it cannot be
+//! replayed on another stream, relayed by a man in the middle, or reflected.
 //!
-//! | who | says | |
+//! | sender | frame | meaning |
 //! |---|---|---|
-//! | I | `Open` | this is my device, and this my state of the records; or: I hold the secret of an invitation |
-//! | R | `Pass` | this is mine; and if yours is not known here: what lets you in? |
-//! | both | `Chain` | the records that let me in |
-//! | I | `Have` | names of all records that I have, if the states differ |
-//! | R | `Give` | those that you lack; give me these. The answer is another `Give` |
-//! | R | `Welcome` | to whoever was invited: you are a member now, and these are the records |
-//! | both | `No` | why not; the stream is closed |
+//! | initiator | `Open` | its device, proof and records tag; optionally, proof of an invitation |
+//! | responder | `Pass` | its device, proof and records tag; asks for a `Chain` if the initiator is unknown |
+//! | both | `Chain` | the records that admit the sender |
+//! | initiator | `Have` | the names of all its records, if the tags differ |
+//! | responder | `Give` | the records that the peer lacks, and the names of wanted ones; answered by another `Give` |
+//! | responder | `Welcome` | admits an invited device, and carries all records |
+//! | both | `No` | the reason for a refusal; the stream is closed |
 //!
-//! Then the initiator goes on with the sync protocol. **Two that have met before** need none of this: the transport proves that it is
-//! who it was then. The initiator says hello at once, with a tag of its records at the end. If they are those of the responder, which
-//! knows it too, that is all; if not, it is asked `Who` it is, and begins anew.
+//! The initiator then starts the sync protocol. **Devices that have met before** skip the handshake, because the transport proves that the
+//! peer is the same. The initiator sends its hello at once, with a tag of its records appended. If the responder knows the initiator and
+//! has the same records, the stream is open. Otherwise it answers `Who`, and the initiator runs the full handshake.
 //!
-//! Records that are made or heard of later travel as `Give` on streams that
-//! are open, before any write that rests on them. What an engine publishes goes the same way, as `Publish`: gossip would tell it
-//! to everybody on the topic.
+//! Later records are sent as `Give` on open streams, before any write that depends on them. Messages that an engine publishes also use
+//! these streams, as `Publish`, because gossip would reveal them to every subscriber of the topic.
 //!
-//! A frame begins with 0xff, which no frame of the sync protocol does; where the first one names the space is where a hello does.
+//! Handshake frames begin with 0xff, which no sync frame does. The first frame identifies the space at the same offset as a hello.
 
 mod frames;
 
@@ -47,18 +45,18 @@ use crate::id::{DeviceKey, SpaceId, cut, domain, hash};
 use crate::identity::{Ed25519, Identity};
 use crate::sync::message::{Key, Tag};
 
-/// Why a stream of a closed space is not opened, or closed.
+/// Why a stream of a closed space is refused or closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error, Serialize, Deserialize)]
 pub enum Refusal {
-    /// The peer is no member, as far as this device knows; or the other way round.
+    /// One device is not a member according to the other's records.
     #[error("one of the two devices is no member of this space")]
     Stranger,
-    /// It was removed.
+    /// The device was removed.
     #[error("this device was removed from the space")]
     Removed,
-    /// It cannot let anybody in.
+    /// The responder has no authority to admit the invited device.
     #[error(
-        "the device that was reached cannot let this one in: whoever invited it has to be online, or an admin above or below"
+        "the device that was reached cannot admit this one: the inviting admin, or an admin above or below it, must be online"
     )]
     NoAdmin,
     /// See [`Refused::Used`].
@@ -67,14 +65,14 @@ pub enum Refusal {
     /// See [`Refused::Expired`].
     #[error("this invitation has expired: ask for a new one")]
     Expired,
-    /// Another version of rejoin.
+    /// The peer uses another version of the handshake.
     #[error("the other device has a version of rejoin that opens closed spaces in another way: update both")]
     Version,
-    /// What no honest device says.
-    #[error("the other device does not keep to the protocol")]
+    /// The peer violated the protocol.
+    #[error("the other device violated the protocol")]
     Misbehaved,
-    /// It takes more than one member should, and is heard again later.
-    #[error("this device has more in the space than it may, or writes under ever new ids: it has to wait")]
+    /// The member exceeds its limits, and must retry later.
+    #[error("this device exceeds its storage quota or uses too many replica ids: it has to wait")]
     Later,
 }
 
@@ -89,95 +87,95 @@ impl From<Refused> for Refusal {
     }
 }
 
-/// What to do now.
+/// An action for the host.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Send this frame.
     Send(Vec<u8>),
-    /// The same once all records are kept that are known here: whoever was invited is told that it is in, and the invitation is
-    /// spent. Where they cannot be kept it has to come again [later](Refusal::Later).
+    /// Send this frame once all known records are durable. It tells an invited device that it is a member, and its invitation is used up.
+    /// If the records cannot be stored, the device must retry [later](Refusal::Later).
     Welcome(Vec<u8>),
-    /// Records that were not known here: keep them, and tell all others, whatever comes after this.
+    /// New records. Store them and send them to all other peers, whatever steps follow.
     News(Vec<Record>),
-    /// The peer is a member: the engine may hear of the stream.
+    /// The peer is a member. Connect the stream to the engine.
     Pass,
-    /// This is for the engine.
+    /// Pass this frame to the engine.
     Hello(Vec<u8>),
-    /// The peer does not know this device yet: the engine may not have heard of the stream, until the next [`Step::Pass`].
+    /// The peer does not recognise this device. Disconnect the stream from the engine until the next [`Step::Pass`].
     Anew,
-    /// The peer passes on what an engine published.
+    /// The peer forwarded a message that an engine published.
     Published(Vec<u8>),
-    /// The peer has turned this device away: the stream is over.
+    /// The peer refused this device. Close the stream.
     Refused(Refusal),
-    /// The peer is to be [told](refusal) this, and the stream is over.
+    /// Send this [`refusal`] to the peer, and close the stream.
     Refuse(Refusal),
 }
 
-/// What this device has and is, whenever a frame is looked at.
+/// The local state that the handshake needs for each frame.
 #[derive(Debug)]
 pub struct Here<'a> {
-    /// The records that are known here.
+    /// The membership records of this device.
     pub members: &'a mut Members,
     /// The key of this device.
     pub identity: &'a Ed25519,
-    /// The secret of an invitation, while this device is no member, or was told that it is none any more.
+    /// The secret of an invitation, while this device is not a member or a peer has refused it as one.
     pub invitation: Option<[u8; 32]>,
-    /// What this device is called.
+    /// The name of this device.
     pub name: &'a str,
     /// Milliseconds since 1970.
     pub now_ms: u64,
 }
 
 impl Here<'_> {
-    /// Whether this device is one.
+    /// Whether this device is a member.
     fn is_member(&self) -> bool {
         self.members.role(&self.identity.device()).is_some()
     }
 }
 
-/// How far a stream has come.
+/// The progress of a handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
-    /// The engine has not heard of it.
+    /// The stream is not connected to the engine.
     Before,
-    /// This side says hello to whom it knows, and does not know yet whether it is known.
+    /// This side sends its hello to a known peer, and waits to learn whether the peer recognises it.
     Greeting,
     /// Both ends are members.
     Passed,
 }
 
-/// One stream of a closed space. See the module page.
+/// The handshake of one stream of a closed space. See the module page.
 #[derive(Clone, Debug)]
 pub struct Gate {
     role: boundary::Role,
-    /// Names both ends of the stream, as the transport proved them, whoever opened it first; the same on either side.
+    /// A hash of the transport identities of both ends, the initiator's first. It is equal on both sides.
     channel: [u8; 32],
     nonce: Key,
     key: Option<Key>,
-    /// Whose device the other end was when it proved that last, on another stream.
+    /// The device that this peer proved on an earlier stream.
     known: Option<DeviceKey>,
     peer: Option<Pass>,
-    /// The other side was asked what lets it in, or who it is: once.
+    /// Whether the peer was asked for its chain or its identity. It is asked only once.
     asked: bool,
-    /// Whether the records of both were compared, for an initiator: begun, and done.
+    /// For an initiator: whether the comparison of records has started, and whether it has finished.
     compared: (bool, bool),
-    /// Names of records that came before the other side could be told of them.
+    /// Names of records that arrived during the handshake and must still be sent to the peer.
     owed: Vec<Tag>,
-    /// Records in the frame at hand that were not known here.
+    /// New records from the current frame.
     news: Vec<Record>,
     stage: Stage,
 }
 
 impl Gate {
-    /// A stream between this end and another one that the transport knows by these names. `nonce` has to be fresh random bytes; `known`
-    /// is whose device the other end was when a stream with it passed last.
+    /// Starts a handshake between the transport identities `own` and `peer`. `nonce` must be fresh random bytes. `known` is the device that
+    /// the peer proved in its last successful handshake.
     pub fn new(
         role: boundary::Role,
         [own, peer]: [&[u8]; 2],
         nonce: [u8; 8],
         known: Option<DeviceKey>,
     ) -> Self {
-        // In this order, or what a device says on a stream that it opens would open one to itself: the peer need only send it back.
+        // The order prevents reflection. Without it, a peer could send this device's own proof back on a second stream.
         let [first, second] = if role == boundary::Role::Initiator { [own, peer] } else { [peer, own] };
         let channel = hash(domain::CHANNEL, &[&(first.len() as u64).to_le_bytes(), first, second]);
         Self {
@@ -200,12 +198,12 @@ impl Gate {
         self.stage == Stage::Passed
     }
 
-    /// Whether the engine has heard of the stream.
+    /// Whether the stream is connected to the engine.
     pub fn is_joined(&self) -> bool {
         self.stage != Stage::Before
     }
 
-    /// These were made or heard of before this stream has passed.
+    /// Queues records that were created or received during the handshake. They are sent when it succeeds.
     pub fn owe(&mut self, names: &[Tag]) {
         self.owed.extend_from_slice(names);
     }
@@ -215,12 +213,12 @@ impl Gate {
         self.peer.map(|peer| peer.device).or(self.known)
     }
 
-    /// What an initiator does first; a responder waits.
+    /// The first steps of an initiator. A responder has none.
     pub fn begin(&mut self, here: &Here<'_>) -> Vec<Step> {
         if self.role == boundary::Role::Responder {
             return Vec::new();
         }
-        // Whoever has an invitation to show was told that it is no member.
+        // A device that holds an invitation was refused as a member, so it needs the full handshake.
         if self.is_member(here) && here.is_member() && here.invitation.is_none() {
             self.stage = Stage::Greeting;
             return vec![Step::Pass];
@@ -228,7 +226,7 @@ impl Gate {
         vec![Step::Send(self.open(here))]
     }
 
-    /// What the engine says, as it has to be sent.
+    /// Prepares a frame of the engine for sending. The first hello to a known peer gets the records tag appended.
     pub fn send(&mut self, here: &Here<'_>, mut frame: Vec<u8>) -> Vec<u8> {
         if let Some(key) =
             greeting_key(&frame).filter(|_| self.stage == Stage::Greeting && self.key.is_none())
@@ -240,7 +238,7 @@ impl Gate {
         frame
     }
 
-    /// What an initiator says that the other side does not know.
+    /// The first frame of a full handshake.
     pub fn open(&mut self, here: &Here<'_>) -> Vec<u8> {
         let key = self.nonce;
         self.key = Some(key);
@@ -257,7 +255,7 @@ impl Gate {
     fn pass(&mut self, here: &Here<'_>, key: Key) -> Pass {
         let device = here.identity.device();
         let proof = here.identity.sign(&self.proved(&here.members.space(), &device, key, self.role));
-        // The tag speaks of them.
+        // The tag covers the queued records.
         self.owed.clear();
         Pass { device, proof, records: key.node(&here.members.root()) }
     }
@@ -268,15 +266,15 @@ impl Gate {
         hash(domain::PASS, &[&space.0, &device.0, &self.channel, &key.0, &end])
     }
 
-    /// What the holder of an invitation signs: it is good for this device alone.
+    /// What the holder of an invitation signs. It binds the invitation to one device and stream.
     fn invited(&self, space: &SpaceId, pass: &Pass) -> [u8; 32] {
         hash(domain::INVITED, &[&space.0, &self.channel, &pass.device.0, &pass.proof.0])
     }
 
-    /// Takes in a frame; one of the sync protocol only where this side has not [passed](Self::has_passed).
+    /// Handles a frame. Pass frames of the sync protocol only until the handshake has [passed](Self::has_passed).
     pub fn receive(&mut self, here: &mut Here<'_>, frame: &[u8]) -> Vec<Step> {
         let steps = self.heed(here, frame).unwrap_or_else(|why| vec![Step::Refuse(why)]);
-        // What was taken in is known here, whatever else became of the frame.
+        // Report the added records even if the frame was refused afterwards.
         let news = core::mem::take(&mut self.news);
         let news = (!news.is_empty()).then_some(Step::News(news));
         news.into_iter().chain(steps).collect()
@@ -297,7 +295,7 @@ impl Gate {
             _ if !is_known => Err(Refusal::Misbehaved),
             Said::Ask => Ok(vec![self.chain(here)]),
             Said::Chain(records) => self.on_chain(here, records.into_vec()),
-            // What follows is for members alone; who was removed meanwhile is none.
+            // The remaining frames are for members only. The peer may have been removed since the handshake.
             _ if !self.is_member(here) => Err(self.outside(here)),
             Said::Have(names) => Ok(vec![give(here, &names)]),
             Said::Give { records, want } => self.on_give(here, records.into_vec(), &want),
@@ -305,12 +303,12 @@ impl Gate {
         }
     }
 
-    /// The other side goes on with the sync protocol, or answers in it: may it?
+    /// Handles a sync frame that arrives before the handshake has passed.
     fn on_hello(&mut self, here: &Here<'_>, frame: &[u8]) -> Result<Vec<Step>, Refusal> {
         if self.role == boundary::Role::Initiator && !self.is_joined() {
             return Err(Refusal::Misbehaved);
         }
-        // Whoever answers a greeting knows this device.
+        // A peer that answers the early hello has recognised this device.
         let hello = match self.peer.is_some() || self.is_joined() {
             true => Some(frame),
             false => self.recognise(here, frame),
@@ -325,7 +323,7 @@ impl Gate {
         Ok(self.pass_on(here).into_iter().chain([Step::Hello(hello.to_vec())]).collect())
     }
 
-    /// The hello of somebody who is known here, if it has the same records.
+    /// Returns the hello without its tag, if the peer is a known member and has the same records.
     fn recognise<'a>(&mut self, here: &Here<'_>, frame: &'a [u8]) -> Option<&'a [u8]> {
         let (hello, records) = frame.split_last_chunk()?;
         let key = greeting_key(hello)?;
@@ -338,7 +336,7 @@ impl Gate {
         Some(hello)
     }
 
-    /// Both ends are members: the other one hears what it could not be told before, and then the engine of the stream.
+    /// Completes the handshake: sends the queued records, then connects the stream to the engine.
     fn pass_on(&mut self, here: &Here<'_>) -> Vec<Step> {
         let is_news = !self.is_joined();
         self.stage = Stage::Passed;
@@ -349,7 +347,7 @@ impl Gate {
         owed.into_iter().chain(is_news.then_some(Step::Pass)).collect()
     }
 
-    /// The other side does not know this device, or has other records.
+    /// Starts the full handshake, because the peer does not recognise this device or has other records.
     fn on_who(&mut self, here: &Here<'_>) -> Result<Vec<Step>, Refusal> {
         if self.stage != Stage::Greeting {
             return Err(Refusal::Misbehaved);
@@ -362,16 +360,16 @@ impl Gate {
         self.device().is_some_and(|device| here.members.role(&device).is_some())
     }
 
-    /// Why a peer is turned away that is no member.
+    /// The refusal for a peer that is not a member.
     fn outside(&self, here: &Here<'_>) -> Refusal {
         let was_removed = self.device().is_some_and(|device| here.members.was_removed(&device));
         if was_removed { Refusal::Removed } else { Refusal::Stranger }
     }
 
-    /// Believes a pass that holds on this stream.
+    /// Verifies the peer's proof for this stream, and records its identity.
     fn believe(&mut self, here: &Here<'_>, pass: Pass, of: boundary::Role) -> Result<(), Refusal> {
         let key = self.key.ok_or(Refusal::Misbehaved)?;
-        // Whoever the engine deals with stays who it is.
+        // The identity of a peer must not change during a stream.
         if self.peer.is_some() || self.is_joined() || self.role == of {
             return Err(Refusal::Misbehaved);
         }
@@ -394,13 +392,13 @@ impl Gate {
         self.key = Some(key);
         self.believe(here, pass, boundary::Role::Initiator)?;
         if !here.is_member() {
-            // Nobody can be told anything by a device that is no member itself.
+            // A device that is not a member must not reveal anything.
             return Err(Refusal::Stranger);
         }
         let is_known = here.members.role(&pass.device).is_some();
         match invited {
             Some(invited) if !is_known => return self.let_in(here, &pass, &invited),
-            // Who was removed may have been let in again by somebody whose word is not known here yet.
+            // A removed device may have been admitted again, by a record that has not arrived here yet.
             _ => {}
         }
         Ok(vec![Said::Pass { pass: self.pass(here, key), ask: !is_known }.send()])
@@ -438,7 +436,7 @@ impl Gate {
         self.go_on(here)
     }
 
-    /// What lets this device in.
+    /// Sends the records that admit this device.
     fn chain(&self, here: &Here<'_>) -> Step {
         let chain = BoundedVec::new(here.members.chain_of(&here.identity.device())).unwrap_or_default();
         Said::Chain(chain).send()
@@ -446,7 +444,7 @@ impl Gate {
 
     fn on_chain(&mut self, here: &mut Here<'_>, records: Vec<Record>) -> Result<Vec<Step>, Refusal> {
         let device = self.device().ok_or(Refusal::Misbehaved)?;
-        // Whoever shows them is no member yet, and may have been one: only what lets it in counts, and only if it does.
+        // The sender is not known as a member, and may be a removed one. Accept only the records that admit it, and only if they are valid.
         let mut after = here.members.clone();
         after.take_in(records, here.identity).1?;
         if after.role(&device).is_none() {
@@ -474,14 +472,14 @@ impl Gate {
         Ok(steps)
     }
 
-    /// What comes next on the side that goes first.
+    /// The next steps of an initiator.
     fn go_on(&mut self, here: &Here<'_>) -> Result<Vec<Step>, Refusal> {
         if self.role == boundary::Role::Responder || self.is_joined() {
             return Ok(Vec::new());
         }
         let (Some(key), Some(peer)) = (self.key, self.peer) else { return Err(Refusal::Misbehaved) };
         if !self.is_member(here) {
-            // Asked once: then it says what lets it in, or is refused.
+            // Ask once for the peer's chain. Refuse the peer if it is still not a member then.
             return if core::mem::replace(&mut self.asked, true) {
                 Err(self.outside(here))
             } else {
@@ -498,7 +496,7 @@ impl Gate {
         Ok(if self.compared.1 { self.pass_on(here) } else { Vec::new() })
     }
 
-    /// Adds records, and notes those that are news.
+    /// Adds records, and collects the new ones.
     fn take(&mut self, here: &mut Here<'_>, records: Vec<Record>) -> Result<(), Refusal> {
         let (news, taken) = here.members.take_in(records, here.identity);
         self.news.extend(news);
@@ -506,17 +504,17 @@ impl Gate {
     }
 }
 
-/// What tags on a stream are keyed with that begins with this hello.
+/// The key for tags on a stream that begins with this hello.
 fn greeting_key(hello: &[u8]) -> Option<Key> {
     hello.get(2..10).and_then(|key| key.try_into().ok()).map(Key)
 }
 
-/// Which records there are here.
+/// Sends the names of all local records.
 fn have(here: &Here<'_>) -> Step {
     Said::Have(Names::new(here.members.names().collect()).unwrap_or_default()).send()
 }
 
-/// What a peer lacks that has records of these names, and what it is to give.
+/// Answers `Have` with the records that the peer lacks, and the names of those that this device lacks.
 fn give(here: &Here<'_>, names: &Names) -> Step {
     let (own, theirs): (BTreeSet<Tag>, BTreeSet<Tag>) =
         (gather(here.members.names()), gather(names.iter().copied()));
@@ -527,7 +525,7 @@ fn give(here: &Here<'_>, names: &Names) -> Step {
 }
 
 impl Members {
-    /// The records by which a device is a member, those that they rest on first.
+    /// The records that make a device a member, dependencies first.
     fn chain_of(&self, device: &DeviceKey) -> Vec<Record> {
         let best = self.grants(device).max_by_key(|(_, role)| *role);
         let chain =
@@ -535,12 +533,12 @@ impl Members {
         chain.filter_map(|id| self.records.get(&id).cloned()).collect()
     }
 
-    /// Names of all records, cut.
+    /// The truncated ids of all records.
     fn names(&self) -> impl Iterator<Item = Tag> + '_ {
         self.records.keys().map(|id| cut(&id.0))
     }
 
-    /// The records whose names are wanted, in an order in which they can be taken in.
+    /// The records whose names are wanted, dependencies first.
     fn named(&self, wanted: impl Fn(&Tag) -> bool) -> Vec<Record> {
         let mut records = self.records();
         records.retain(|record| wanted(&cut(&record.id(&self.space).0)));

@@ -1,21 +1,20 @@
-//! Who may do what in a closed space.
+//! Membership and roles in a closed space.
 //!
-//! Problem: devices are let in and removed while they are apart, by several people, and in the end all devices must agree on
-//! who is a member. Where members may remove one another, two of them can do so at the same time; whoever wins, somebody
-//! has to order what has no order (Matrix resolves states, Keyhive and p2panda give seniority or filter graphs).
+//! Problem: several people admit and remove devices while offline, and all devices must end up with the same members. If members may remove
+//! each other, two can do so concurrently, and some rule must pick a winner. Matrix resolves states; Keyhive and p2panda use seniority or
+//! filter graphs.
 //!
-//! Idea: a tree. A space is named by the hash of how it began, and that names its owner. An admin lets a device in with a
-//! signed record that names the record which made it an admin, and so on up to the owner. **Only whoever is above may remove**,
-//! so whether a removal counts never depends on what it removes: who is a member follows from the set of records alone, in
-//! whatever order they came, and more records never bring anybody back. A flat team gives several people the rights of the
-//! owner's other devices; what an owner loses with all its devices nobody can give back.
+//! Idea: a tree. The id of a space is the hash of its genesis, which names the owner. An admin admits a device with a signed record, a
+//! *grant*. The grant refers to the admin's own grant, and so on up to the owner. **Only an admin above a device may remove it.** So the
+//! validity of a removal never depends on what it removes. Membership follows from the set of records, in any order, and further records
+//! never undo a removal. For a flat team, give several people the same rights as the owner's other devices. If the owner loses all its
+//! devices, its rights cannot be recovered.
 //!
-//! What a removal does: from the moment a device hears of it, it has no dealings with whoever was removed. What that one had
-//! written until then stays, also what reached others through devices that had not heard yet: no device can know of a removal
-//! before it meets somebody who does. Someone let in again needs a new record. Nor has whoever was removed a say any more in what
-//! counts of others.
+//! A device stops syncing with a removed member as soon as it receives the removal. The member's earlier writes stay, up to the ends that
+//! the removal lists. A device cannot know of a removal before it meets a peer that has it. A device that is admitted again needs a new
+//! grant. A removed admin is *silenced*: its records about other members no longer apply.
 //!
-//! [`Members`] is the set and what follows from it; [`gate`] is how two devices find out on a stream whether they may talk.
+//! [`Members`] holds the records and derives the membership. [`gate`] is the handshake that checks membership on a stream.
 
 mod change;
 pub mod gate;
@@ -45,79 +44,79 @@ use quota::Quota;
 use record::{Body, Name};
 pub use record::{NoRole, Record, Role};
 
-/// A device that may do something.
+/// A member of a closed space.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its key.
+    /// The key of the device.
     pub device: DeviceKey,
-    /// What it may do.
+    /// Its role.
     pub role: Role,
-    /// What it was called when it was let in.
+    /// The name that it was admitted with.
     pub name: String,
-    /// Who let it in; nobody did the owner.
+    /// The admin that admitted it; `None` for the owner.
     pub by: Option<DeviceKey>,
-    /// How many bytes of what the space holds may be its own; `None` for as many as it likes. See [`Members::limit`].
+    /// Its storage quota in bytes; `None` for no limit. See [`Members::limit`].
     pub quota: Option<u64>,
 }
 
-/// A record that does not count, or cannot be made. Nothing was changed.
+/// Why a record is rejected or cannot be created. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum Refused {
-    /// What it rests on is not known here.
-    #[error("it rests on something that is not known here")]
+    /// The record depends on an unknown record.
+    #[error("the membership record depends on an unknown record")]
     Orphan,
-    /// It is not signed by whom it says, or is of another space.
-    #[error("it is forged")]
+    /// The signature is invalid, or the record belongs to another space.
+    #[error("the membership record is forged")]
     Forged,
-    /// Whoever signed it may not say that.
+    /// The signer lacks the authority for this record.
     #[error("this device may not do that: ask an admin who is above both")]
     NotAllowed,
-    /// There are too many.
+    /// The records have reached their size limit.
     #[error("there is no room left for members: only the owner of the space can add more")]
     Full,
     /// There is no such member.
     #[error("there is no such member")]
     NoMember,
-    /// An invitation that is known to nobody here, or was used.
+    /// The invitation is unknown or was already used.
     #[error("this invitation is not known, or was used already: ask for a new one")]
     Used,
-    /// An invitation whose time is over.
+    /// The invitation has expired.
     #[error("this invitation has expired: ask for a new one")]
     Expired,
 }
 
-/// The records of a closed space, each verified, and what follows from them.
+/// The verified records of a closed space, and the membership that follows from them.
 #[derive(Clone, Debug)]
 pub struct Members {
     space: SpaceId,
     records: BTreeMap<RecordId, Record>,
-    /// How many bytes there are of each [sort](Members::sort).
+    /// The bytes used by each [class of records](Members::sort).
     sorts: [usize; 4],
-    /// By what was removed, then by who said so.
+    /// Sorted by the removed record, then by the remover's grant.
     removed: Vec<Removal>,
-    /// What counts of all that was said about the quota of each grant.
+    /// The effective quota of each grant.
     quotas: BTreeMap<RecordId, Quota>,
-    /// Somebody was removed since what the silenced said was forgotten last.
+    /// Whether a member was removed since the last call of `forget_silenced`.
     may_be_silenced: bool,
     /// Own removals that an earlier one has replaced. See [`Members::reassert`].
     displaced: Vec<Body>,
 }
 
-/// A record counts no more.
+/// The removal of a grant or an invitation.
 #[derive(Clone, Copy, Debug)]
 struct Removal {
     of: RecordId,
-    /// The record that lets somebody say so.
+    /// The grant that authorises the removal.
     by: RecordId,
-    /// The one that does.
+    /// The id of the removal record.
     id: RecordId,
 }
 
-/// How records are kept and sent: what rests on others comes after them.
+/// Records as they are stored and sent, dependencies first.
 type Listed = BoundedVec<Record, { 4 * MEMBER_RECORDS }>;
 
 impl Members {
-    /// Of a space of which nothing is known here yet: nobody is a member.
+    /// An empty set of records, in which no device is a member.
     pub const fn none(space: SpaceId) -> Self {
         Self {
             space,
@@ -130,7 +129,7 @@ impl Members {
         }
     }
 
-    /// Of a space that begins with `genesis`, by its owner, who calls this device `name`.
+    /// The records of a new space. `identity` must be the owner in `genesis`, and `name` is the name of its device.
     pub fn begin(genesis: Genesis, name: &str, identity: &dyn Identity) -> Result<Self, Refused> {
         let mut members = Self::none(genesis.space());
         let owner = genesis.owner();
@@ -142,7 +141,7 @@ impl Members {
         Ok(members)
     }
 
-    /// Reads what [`Members::encode`] gave, and verifies all of it.
+    /// Decodes the output of [`Members::encode`], and verifies every record.
     pub fn decode(space: SpaceId, bytes: &[u8], identity: &dyn Identity) -> Result<Self, CodecError> {
         let mut members = Self::none(space);
         let (_, taken) = members.take_in(codec::decode::<Listed>(bytes)?.into_vec(), identity);
@@ -150,7 +149,7 @@ impl Members {
         Ok(members)
     }
 
-    /// All of it as bytes.
+    /// Encodes all records.
     pub fn encode(&self) -> Vec<u8> {
         codec::encode(&self.records())
     }
@@ -160,26 +159,26 @@ impl Members {
         self.space
     }
 
-    /// Whether there may have been no room for a record that lets somebody in.
+    /// Whether a grant may have been rejected for lack of room.
     fn is_full(&self) -> bool {
         self.sorts[0] > MEMBER_BYTES - GRANT_BYTES
     }
 
-    /// Whether nothing is known here.
+    /// Whether there are no records.
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
 
-    /// Names the set: equal where the same records are known.
+    /// A hash that identifies the set of records.
     pub fn root(&self) -> [u8; 32] {
         hash_written(domain::MEMBERS, self.records.len() * 32, |out| {
             self.records.keys().for_each(|id| out.extend_from_slice(&id.0));
         })
     }
 
-    /// All records; what rests on others comes after them.
+    /// All records, dependencies first.
     pub fn records(&self) -> Vec<Record> {
-        // Nothing rests on these, and they may rest on anything.
+        // Removals and quotas go last: they may depend on any record, and no record depends on them.
         let place = |id, record: &Record| match record.body {
             Body::Removal { .. } | Body::Quota { .. } => usize::MAX,
             _ => self.chain(id).count(),
@@ -190,7 +189,7 @@ impl Members {
         all.into_iter().map(|(_, record)| record.clone()).collect()
     }
 
-    /// What a device may do; `None` for one that is no member, or is none any more.
+    /// The role of a device; `None` if it is not a current member.
     pub fn role(&self, device: &DeviceKey) -> Option<Role> {
         self.grants(device).map(|(_, role)| role).max()
     }
@@ -200,13 +199,13 @@ impl Members {
         self.role(device).is_none() && self.held(device).next().is_some()
     }
 
-    /// Whether an invitation has let somebody in, or was taken back.
+    /// Whether an invitation was used or cancelled.
     pub fn is_spent(&self, invitation: &DeviceKey) -> bool {
         let is_it = |record: &Record| matches!(&record.body, Body::Invite { key, .. } if key == invitation);
         self.records.iter().any(|(id, record)| is_it(record) && !self.is_valid(id))
     }
 
-    /// Whose writes count, for the engine of a device: all that were ever let in to write, up to where they were removed.
+    /// The writers that the engine of device `own` accepts: every device that ever had write access, up to its removal.
     pub fn writers(&self, own: &DeviceKey) -> Writers {
         let grants = self.writing(|_| true);
         let quotas = self.quotas_of_others(own);
@@ -219,7 +218,7 @@ impl Members {
         }
     }
 
-    /// Names all that was said of where writers end; zeros when nothing was.
+    /// A hash of all removals of writers; zeros if there are none.
     fn removals(&self) -> [u8; 32] {
         let writes = |of: &RecordId| self.holder(of).is_some_and(|(_, role)| role >= Role::Write);
         let said = self.removed.iter().filter(|removal| writes(&removal.of));
@@ -232,7 +231,7 @@ impl Members {
         })
     }
 
-    /// By some records that let a device write, and by that device: where that ends which it wrote under them.
+    /// For each selected grant with write access, and its device: the last valid seqs, if the grant was removed.
     fn writing(&self, which: impl Fn(&RecordId) -> bool) -> BTreeMap<(GrantTag, DeviceKey), Option<Ends>> {
         let holders =
             self.records.keys().filter(|id| which(id)).filter_map(|id| Some((id, self.holder(id)?)));
@@ -246,7 +245,7 @@ impl Members {
         &self.removed[first..after]
     }
 
-    /// Where what was written under a record ends, if it counts no more: of several words the strictest.
+    /// The last valid seqs under a grant, if it was removed. The strictest of several removals applies.
     fn ends(&self, id: &RecordId) -> Option<Ends> {
         let said = self.chain(id).flat_map(|of| self.removals_of(&of));
         let ends = said.filter_map(|removal| match &self.records.get(&removal.id)?.body {
@@ -256,30 +255,32 @@ impl Members {
         ends.reduce(|one, other| stricter(&one, &other))
     }
 
-    /// Whether somebody above has removed what a record rests on, or itself. From then on whoever it lets in has no say in what counts of
-    /// others, whatever it signed and when: nobody could tell what it signed before, and it could take back for ever what others keep, or
-    /// say something else to everybody and keep them apart. Whoever removed it has said what counts of all that it let in.
+    /// Whether an admin above has removed this grant or one that it depends on.
+    ///
+    /// The holder's records about other members then no longer apply, whenever they were signed, because the time of a signature cannot be
+    /// verified. Otherwise the holder could keep revoking writes, or send each device a different record to keep them from converging. The
+    /// removal itself states which writes below the holder stay valid.
     fn is_silenced(&self, id: &RecordId) -> bool {
         self.chain(id).any(|of| self.removals_of(&of).iter().any(|removal| removal.by != of))
     }
 
-    /// Forgets what those said who have no say any more. That keeps nobody in: what they removed rests on what was removed.
+    /// Drops the records of silenced admins about members. This readmits no device, because their targets were removed along with them.
     fn forget_silenced(&mut self) {
         if !core::mem::take(&mut self.may_be_silenced) {
             return;
         }
-        let silenced = self.records.iter().filter(|(_, record)| self.is_unheard(&record.body));
+        let silenced = self.records.iter().filter(|(_, record)| self.is_by_silenced(&record.body));
         for id in silenced.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.take_out(&id);
         }
     }
 
-    /// The members, those who let others in before those.
+    /// The current members. Each admin comes before the devices that it admitted.
     pub fn members(&self) -> Vec<Member> {
         self.let_in(|id, _| self.is_valid(id))
     }
 
-    /// Devices that were members once, with what they were.
+    /// The former members, with their former roles.
     pub fn former(&self) -> Vec<Member> {
         self.let_in(|_, device| self.role(device).is_none())
     }
@@ -304,14 +305,14 @@ impl Members {
         members
     }
 
-    /// Adds a record if it counts; says whether it is news.
+    /// Verifies and adds a record. Returns whether it was new and is kept.
     pub fn insert(&mut self, record: Record, identity: &dyn Identity) -> Result<bool, Refused> {
         let added = self.add(record, identity);
         self.forget_silenced();
         added
     }
 
-    /// Adds what another device has. Gives back what was news, whatever came after that.
+    /// Adds records from a peer, up to the first invalid one. Returns the new records, even after an error.
     pub fn take_in(
         &mut self,
         records: Vec<Record>,
@@ -321,7 +322,8 @@ impl Members {
         for record in records {
             match self.add(record.clone(), identity) {
                 Ok(true) => news.push(record),
-                // Two who are full of different ones are members all the same, whatever rests on those.
+                // Two devices may have filled their room with different records. They must still sync, so skip records that do not fit and
+                // their dependents.
                 Ok(false) | Err(Refused::Full) => {}
                 Err(Refused::Orphan) if self.is_full() => {}
                 Err(refused) => {
@@ -334,7 +336,7 @@ impl Members {
         (news, taken)
     }
 
-    /// The same for one, which may have silenced somebody.
+    /// Adds one record. The caller must call `forget_silenced` afterwards.
     fn add(&mut self, record: Record, identity: &dyn Identity) -> Result<bool, Refused> {
         let id = record.id(&self.space);
         if self.records.contains_key(&id) {
@@ -346,7 +348,7 @@ impl Members {
         let rival = self.rival(&record.body);
         let is_late =
             rival.is_some_and(|rival| !record.body.replaces(&self.records[&rival].body, id < rival));
-        if is_late || self.is_unheard(&record.body) {
+        if is_late || self.is_by_silenced(&record.body) {
             return Ok(false);
         }
         let sort = self.sort(&record.body);
@@ -368,16 +370,16 @@ impl Members {
                 self.removed.insert(place, Removal { of, by, id });
                 self.may_be_silenced |= by != of && self.holder(&of).is_some();
             }
-            Body::Quota { by, of, bytes, number } => self.heed_quota(&by, of, number, bytes),
+            Body::Quota { by, of, bytes, number } => self.apply_quota(&by, of, number, bytes),
             Body::Genesis(_) | Body::Grant { .. } | Body::Invite { .. } => {}
         }
         Ok(true)
     }
 
-    /// Whether it is signed by somebody who may say it.
+    /// Whether the record is signed by a device with the authority for it.
     fn is_signed(&self, record: &Record, id: &RecordId, identity: &dyn Identity) -> Result<bool, Refused> {
         let signer = self.signer(&record.body)?;
-        // Whoever is above an admin may let somebody in for it.
+        // An admin may sign a grant on behalf of an admin below it.
         let mut above = record.body.granted_by().into_iter().flat_map(|by| self.chain(by).skip(1));
         let is_signed = |by: &DeviceKey| record.is_signed_by(by, id, identity);
         Ok(is_signed(&signer) || above.any(|id| self.holder(&id).is_some_and(|(by, _)| is_signed(&by))))
@@ -391,13 +393,13 @@ impl Members {
         }
     }
 
-    /// Whether it is about a member, by somebody who has no say.
-    fn is_unheard(&self, body: &Body) -> bool {
+    /// Whether the record is about a member, and its author is silenced.
+    fn is_by_silenced(&self, body: &Body) -> bool {
         body.place().is_some_and(|(by, of, _)| self.holder(of).is_some() && self.is_silenced(by))
     }
 
-    /// The record in whose place a removal or a quota comes: what was said of the same by the same. Only one of them is kept, or whoever
-    /// may say anything at all, and be it that it leaves, could fill the list with it.
+    /// The stored removal or quota with the same author and target. Only one is kept. Otherwise any member could fill the list, for example
+    /// by leaving repeatedly.
     fn rival(&self, body: &Body) -> Option<RecordId> {
         let place = body.place()?;
         if let (by, of, true) = place {
@@ -407,18 +409,18 @@ impl Members {
         self.records.iter().find(|(_, other)| other.body.place() == Some(place)).map(|(id, _)| *id)
     }
 
-    /// Each sort has room of its own: whoever fills one leaves that of the owner, who can set things right, and what was said about those
-    /// who were let in, which goes when its author does.
+    /// The class of a record. Each class has its own size limit, so an admin that fills one cannot block the owner, who can repair the
+    /// damage. Records about members have separate classes, because they are dropped when their author is removed.
     fn sort(&self, body: &Body) -> usize {
         let is_owner = |by| Some(self.holder(by)?.0 == self.holder(&self.chain(by).last()?)?.0);
         let by_owner = body.by().is_none_or(|by| is_owner(by) == Some(true));
-        // Removals of invitations stay as long as those.
+        // The removal of an invitation is kept as long as the invitation, so it is in the same class.
         let is_about_member = body.place().is_some_and(|(_, of, _)| self.holder(of).is_some());
         usize::from(is_about_member) + 2 * usize::from(by_owner)
     }
 
-    /// Whose signature a record needs, if what it rests on lets anybody say it. Removals do not matter here: a record that was
-    /// sound once stays one, or who is a member would depend on what came first.
+    /// The device that must sign a record, if the record's dependencies authorise it. Removals are ignored here. A well-formed record must
+    /// stay well-formed, or membership would depend on the order of arrival.
     fn signer(&self, body: &Body) -> Result<DeviceKey, Refused> {
         match body {
             Body::Genesis(genesis) => {
@@ -433,9 +435,9 @@ impl Members {
             Body::Removal { by, of, ends } => {
                 let (signer, own) = self.holder(by).ok_or(Refused::Orphan)?;
                 let allowed = match &self.records.get(of).ok_or(Refused::Orphan)?.body {
-                    // Nothing rests on an invitation, so any admin may end it: above all whoever lets its holder in.
+                    // No record depends on an invitation, so any admin may end it. The admin that redeems it needs this.
                     Body::Invite { .. } => own == Role::Admin && ends.is_empty(),
-                    // Whoever is above; or the device itself, which leaves.
+                    // An admin above may remove a device, and a device may leave.
                     Body::Grant { .. } => self.chain(of).any(|above| above == *by),
                     Body::Genesis(_) | Body::Removal { .. } | Body::Quota { .. } => false,
                 };
@@ -445,14 +447,14 @@ impl Members {
                 let (signer, _) = self.holder(by).ok_or(Refused::Orphan)?;
                 let is_grant =
                     matches!(self.records.get(of).ok_or(Refused::Orphan)?.body, Body::Grant { .. });
-                // Whoever is above, and not the device itself.
+                // Only an admin above may set a quota, not the device itself.
                 let allowed = is_grant && self.chain(of).skip(1).any(|above| above == *by);
                 if allowed { Ok(signer) } else { Err(Refused::NotAllowed) }
             }
         }
     }
 
-    /// Whom a record lets do something, and what.
+    /// The device and role that a record grants.
     fn holder(&self, id: &RecordId) -> Option<(DeviceKey, Role)> {
         match &self.records.get(id)?.body {
             Body::Genesis(genesis) => Some((genesis.owner(), Role::Admin)),
@@ -461,7 +463,7 @@ impl Members {
         }
     }
 
-    /// A record, what it rests on, and so on up to how the space began.
+    /// A record and its ancestors, up to the genesis.
     fn chain(&self, id: &RecordId) -> impl Iterator<Item = RecordId> + '_ {
         core::iter::successors(Some(*id), |id| match &self.records.get(id)?.body {
             Body::Genesis(_) => None,
@@ -474,33 +476,33 @@ impl Members {
         self.chain(id).all(|id| self.removals_of(&id).is_empty())
     }
 
-    /// The records that ever let a device do something.
+    /// All grants of a device, including removed ones.
     fn held(&self, device: &DeviceKey) -> impl Iterator<Item = (RecordId, Role)> + '_ {
         let device = *device;
         let held = self.records.keys().filter_map(move |id| Some((*id, self.holder(id)?)));
         held.filter(move |(_, (of, _))| *of == device).map(|(id, (_, role))| (id, role))
     }
 
-    /// Those that do now.
+    /// The valid grants of a device.
     fn grants(&self, device: &DeviceKey) -> impl Iterator<Item = (RecordId, Role)> + '_ {
         self.held(device).filter(|(id, _)| self.is_valid(id))
     }
 
-    /// The record by which a device lets others in: the one with the fewest above it.
+    /// The grant under which a device admits others: its admin grant nearest to the owner.
     fn admin(&self, device: &DeviceKey) -> Result<RecordId, Refused> {
         self.admins(device).min_by_key(|id| self.chain(id).count()).ok_or(Refused::NotAllowed)
     }
 
-    /// All records by which it may.
+    /// All valid admin grants of a device.
     fn admins(&self, device: &DeviceKey) -> impl Iterator<Item = RecordId> + '_ {
         self.grants(device).filter(|(_, role)| *role == Role::Admin).map(|(id, _)| id)
     }
 }
 
-/// No record that lets somebody in is larger.
+/// Upper bound on the size of a grant.
 const GRANT_BYTES: usize = 256;
 
-/// As much of a name as there is room for.
+/// Truncates a device name to the limit, at a character boundary.
 fn called(name: &str) -> Name {
     let mut end = name.len().min(MEMBER_NAME_BYTES);
     while !name.is_char_boundary(end) {
@@ -509,7 +511,7 @@ fn called(name: &str) -> Name {
     Name::new(name.as_bytes()[..end].to_vec()).unwrap_or_default()
 }
 
-/// What counts by both of two removals.
+/// The ends that both removals allow.
 fn stricter(one: &Ends, other: &Ends) -> Ends {
     gather(one.iter().filter_map(|(replica, seq)| Some((*replica, *other.get(replica)?.min(seq)))))
 }

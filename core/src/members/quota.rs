@@ -1,10 +1,10 @@
-//! How much of a closed space may be one member's.
+//! Storage quotas of members.
 //!
-//! Problem: a member may write, and every device that has seen the same has to show the same, so nobody can leave out a part of
-//! what it wrote. Whoever writes without end fills the disks of all.
+//! Problem: devices with the same changes must show the same data, so a device cannot drop part of a member's writes. A member that writes
+//! without limit fills every disk.
 //!
-//! Idea: whoever is above a member says how much it may have here, in a record like any other, so all devices know the same
-//! number. Each engine checks it before it applies that member's changes. Changes that were applied are never taken back for it.
+//! Idea: an admin above the member sets a quota in an ordinary record, so all devices know the same number. Each engine checks the quota
+//! before it applies that member's changes. Applied changes are never undone because of a quota.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -15,8 +15,8 @@ use crate::id::{DeviceKey, RecordId};
 use crate::identity::Identity;
 use crate::state;
 
-/// What somebody said about a quota. The greatest counts: that of whoever is highest in the tree, of theirs the last, of two that
-/// were said apart the stricter.
+/// One quota setting. The greatest applies: first by the admin highest in the tree, then the latest, then the stricter of two concurrent
+/// ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Quota {
     depth: Reverse<usize>,
@@ -32,16 +32,15 @@ impl Quota {
 }
 
 impl Members {
-    /// How many bytes of what the space holds may be a device's own; `None` for as many as it likes, as long as nobody above it
-    /// has said anything else.
+    /// The storage quota of a device in bytes; `None` for no limit, which is the default.
     pub fn quota(&self, device: &DeviceKey) -> Option<u64> {
         if self.quotas.is_empty() {
             return None;
         }
-        // An admin may give itself another role, and no more room with it.
+        // Ignore grants that an admin gave itself. They must not raise its quota.
         let is_own = |id: &RecordId| self.holder(id).is_some_and(|(of, _)| of == *device);
         let given = self.grants(device).filter(|(id, _)| !self.chain(id).skip(1).any(|above| is_own(&above)));
-        // Whoever is let in by several may have what the most generous of them gives: another one takes nothing away.
+        // With several grants, the most generous quota applies. An additional grant never lowers the quota.
         let each = given.map(|(id, _)| self.quotas.get(&id).and_then(Quota::bytes));
         each.reduce(|one, other| Some(one?.max(other?))).flatten()
     }
@@ -52,15 +51,14 @@ impl Members {
         limited.filter_map(|device| Some(state::quota::Quota::new(device, self.quota(&device)?))).collect()
     }
 
-    pub(super) fn heed_quota(&mut self, by: &RecordId, grant: RecordId, number: u32, bytes: Option<u64>) {
+    pub(super) fn apply_quota(&mut self, by: &RecordId, grant: RecordId, number: u32, bytes: Option<u64>) {
         let depth = Reverse(self.chain(by).count());
         let said = Quota { depth, number, is_strict: bytes.is_some(), bytes: Reverse(bytes) };
         let known = self.quotas.entry(grant).or_insert(said);
         *known = said.max(*known);
     }
 
-    /// Says how many bytes of what the space holds may be a device's own; `None` for as many as it likes. Whoever let it in, and those
-    /// above them, may say that; where several do, whoever is highest.
+    /// Sets the storage quota of a device in bytes; `None` for no limit. Any admin above the device may set it, and the highest one wins.
     pub fn limit(
         &mut self,
         device: &DeviceKey,

@@ -1,4 +1,4 @@
-//! One signed record of who may do what.
+//! Signed membership records.
 
 use core::cmp::Reverse;
 use core::fmt;
@@ -14,11 +14,11 @@ use crate::limits::{MEMBER_ENDS, MEMBER_NAME_BYTES};
 /// What a device may do in a closed space; each role includes those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Role {
-    /// Has the data, and passes on what others wrote.
+    /// Stores the data, and forwards the writes of others.
     Read,
-    /// Writes too.
+    /// Also writes.
     Write,
-    /// Lets others in, and removes those whom it let in, and those whom they did.
+    /// Also admits devices, and removes those below it.
     Admin,
 }
 
@@ -32,7 +32,7 @@ impl fmt::Display for Role {
     }
 }
 
-/// A word that is no role.
+/// The text is not the name of a role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a role is `read`, `write` or `admin`")]
 pub struct NoRole;
@@ -50,31 +50,31 @@ impl FromStr for Role {
     }
 }
 
-/// By id of a writer, the last dot that counts.
+/// The last valid seq of each replica id.
 pub(super) type Ended = BoundedVec<(ReplicaId, u64), MEMBER_ENDS>;
 
-/// What a person calls a device.
+/// The display name of a device.
 pub(super) type Name = BoundedBytes<MEMBER_NAME_BYTES>;
 
-/// What a record says. `by` is the record that lets its signer say it.
+/// The content of a record. `by` is the grant that authorises its signer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Body {
-    /// How the space began: its owner may do everything, for ever.
+    /// The creation of the space. Its owner has all rights permanently.
     Genesis(Genesis),
-    /// A device may do something. It is signed by the holder of `by`, or by whoever is above that one. Who comes back after a removal needs another record, so they are numbered.
+    /// Gives a device a role. The holder of `by`, or an admin above it, signs the grant. `number` makes the record distinct when a removed
+    /// device is admitted again.
     Grant { by: RecordId, device: DeviceKey, role: Role, name: Name, number: u32 },
-    /// Whoever holds the secret of a key is to be let in, once, by an admin above or below, until some time by that one's clock.
+    /// Invites the holder of the secret of `key`, once. An admin above or below the inviter redeems it, and checks `until_ms` by its own
+    /// clock.
     Invite { by: RecordId, key: DeviceKey, role: Role, until_ms: u64 },
-    /// A grant or an invitation, and all that rests on it, counts no more; of what was written under it that counts which lies up
-    /// to these dots.
+    /// Ends a grant or an invitation, and all records that depend on it. Writes under it stay valid up to `ends`.
     Removal { by: RecordId, of: RecordId, ends: Ended },
-    /// So many bytes are for whoever a grant lets in; without a number as many as it likes. Of several words of one admin the last
-    /// counts, so they are numbered.
+    /// Sets the quota of a grant; `None` for no limit. Among the quotas from one admin, the highest `number` applies.
     Quota { by: RecordId, of: RecordId, bytes: Option<u64>, number: u32 },
 }
 
 impl Body {
-    /// The record that lets its signer say it; none for the first of all.
+    /// The grant that authorises the signer; `None` for the genesis.
     pub(super) const fn by(&self) -> Option<&RecordId> {
         match self {
             Self::Genesis(_) => None,
@@ -85,7 +85,7 @@ impl Body {
         }
     }
 
-    /// The same for one that lets a device in.
+    /// Like [`Self::by`], for grants only.
     pub(super) const fn granted_by(&self) -> Option<&RecordId> {
         match self {
             Self::Grant { by, .. } => Some(by),
@@ -93,7 +93,7 @@ impl Body {
         }
     }
 
-    /// What is said in this place of another record, if only one such thing is kept: by whom, of what, and whether it is a removal.
+    /// The slot of a removal or quota: its author, its target, and whether it is a removal. Each slot keeps one record.
     pub(super) const fn place(&self) -> Option<(&RecordId, &RecordId, bool)> {
         match self {
             Self::Removal { by, of, .. } => Some((by, of, true)),
@@ -102,12 +102,12 @@ impl Body {
         }
     }
 
-    /// Whether it is kept instead of another one in the same place. Of quotas the last; of removals the one with the smaller id:
-    /// see [`super::revise`].
+    /// Whether this record replaces `other` in the same slot. The latest quota wins, and the removal with the smaller id: see
+    /// [`super::revise`].
     pub(super) fn replaces(&self, other: &Self, is_smaller: bool) -> bool {
         match (self, other) {
             (Self::Quota { number, bytes, .. }, Self::Quota { number: last, bytes: before, .. }) => {
-                // Without a number as many as it likes: the stricter is kept of two that were said apart.
+                // The stricter of two concurrent quotas wins. `None` means no limit.
                 let rank = |number: &u32, bytes: &Option<u64>| (*number, Reverse(bytes.unwrap_or(u64::MAX)));
                 (rank(number, bytes), is_smaller) > (rank(last, before), false)
             }
@@ -116,7 +116,7 @@ impl Body {
     }
 }
 
-/// A signed record. Its name is the hash of what it says: there may be many valid signatures of one thing.
+/// A signed record. Its id is the hash of its body only, because one body can have many valid signatures.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
     pub(super) body: Body,
@@ -133,7 +133,7 @@ impl Record {
         name(space, &self.body)
     }
 
-    /// Bytes that it takes where it is kept and sent.
+    /// The encoded size in bytes.
     pub(super) fn size(&self) -> usize {
         codec::encode(self).len()
     }

@@ -1,4 +1,4 @@
-//! Lets the later of two removals by one admin count.
+//! Makes the later of two removals by one admin win.
 //!
 //! Every device, also one of release 0.1.0, keeps the removal with the smaller id. So the admin varies its later removal
 //! until that has the smaller id. The removal carries its time and the varied number as one more end, a *stamp*, of a

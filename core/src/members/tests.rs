@@ -1,4 +1,4 @@
-//! Who is a member does not depend on what came first; and two devices talk only where both are.
+//! Tests that membership is independent of the order of records, and that only members can open a stream.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec;
@@ -31,7 +31,7 @@ fn begun() -> Members {
     Members::begin(genesis, "ada's laptop", &device(OWNER)).expect("an owner may begin")
 }
 
-/// All orders of some things.
+/// All permutations of `things`.
 fn orders<T: Clone>(things: &[T]) -> Vec<Vec<T>> {
     if things.is_empty() {
         return vec![Vec::new()];
@@ -46,16 +46,16 @@ fn orders<T: Clone>(things: &[T]) -> Vec<Vec<T>> {
 }
 
 #[test]
-fn who_is_a_member_does_not_depend_on_the_order_of_records() {
+fn membership_does_not_depend_on_the_order_of_records() {
     let mut members = begun();
     let first = members.clone();
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     members.grant(key(3), Role::Write, "cy", &device(2)).expect("an admin may");
-    // Apart: the owner removes the admin, who lets somebody in and removes another.
+    // Concurrently: the owner removes the admin, and the admin admits one device and removes another.
     let mut apart = members.clone();
     members.remove(&key(2), &Written::default(), &device(OWNER)).expect("the owner is above");
     apart.grant(key(4), Role::Read, "di", &device(2)).expect("an admin may");
-    apart.remove(&key(3), &Written::default(), &device(2)).expect("whom he let in");
+    apart.remove(&key(3), &Written::default(), &device(2)).expect("the admin admitted this device");
     let mut records = members.records();
     records.extend(apart.records().into_iter().filter(|record| !members.records().contains(record)));
     records.retain(|record| !first.records().contains(record));
@@ -67,11 +67,11 @@ fn who_is_a_member_does_not_depend_on_the_order_of_records() {
         while !waiting.is_empty() {
             let before = waiting.len();
             waiting.retain(|record| here.insert(record.clone(), &device(9)) == Err(Refused::Orphan));
-            assert!(waiting.len() < before, "one of them rests on nothing that waits");
+            assert!(waiting.len() < before, "some waiting record has all its dependencies");
         }
         assert_eq!(here.role(&key(OWNER)), Some(Role::Admin));
         for gone in [2, 3, 4] {
-            assert_eq!(here.role(&key(gone)), None, "all that rests on the removed admin is gone");
+            assert_eq!(here.role(&key(gone)), None, "all devices below the removed admin are removed");
             assert!(here.was_removed(&key(gone)));
         }
         let writers = here.writers(&key(OWNER));
@@ -82,7 +82,7 @@ fn who_is_a_member_does_not_depend_on_the_order_of_records() {
             "a reader writes nothing"
         );
         roots.push((here.root(), writers.removals));
-        let again = Members::decode(here.space(), &here.encode(), &device(9)).expect("what was encoded");
+        let again = Members::decode(here.space(), &here.encode(), &device(9)).expect("the encoding decodes");
         assert_eq!(again.root(), here.root());
     }
     roots.dedup();
@@ -90,28 +90,28 @@ fn who_is_a_member_does_not_depend_on_the_order_of_records() {
 }
 
 #[test]
-fn nobody_does_what_the_tree_does_not_let_them() {
+fn changes_without_authority_are_refused() {
     let mut members = begun();
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     members.grant(key(3), Role::Admin, "cy", &device(OWNER)).expect("the owner may");
     members.grant(key(4), Role::Write, "di", &device(3)).expect("an admin may");
-    let refused = |result: Result<Vec<Record>, Refused>| result.expect_err("it may not");
+    let refused = |result: Result<Vec<Record>, Refused>| result.expect_err("the change is refused");
     assert_eq!(refused(members.grant(key(5), Role::Read, "", &device(4))), Refused::NotAllowed, "a writer");
     assert_eq!(refused(members.grant(key(5), Role::Read, "", &device(8))), Refused::NotAllowed, "a stranger");
     assert_eq!(
         refused(members.remove(&key(3), &Written::default(), &device(2))),
         Refused::NotAllowed,
-        "beside it, not above"
+        "a sibling is not above"
     );
     assert_eq!(
         refused(members.remove(&key(4), &Written::default(), &device(2))),
         Refused::NotAllowed,
-        "let in by another"
+        "admitted by another admin"
     );
     assert_eq!(refused(members.remove(&key(OWNER), &Written::default(), &device(2))), Refused::NotAllowed);
     assert_eq!(refused(members.remove(&key(8), &Written::default(), &device(OWNER))), Refused::NoMember);
-    members.remove(&key(4), &Written::default(), &device(4)).expect("everybody may leave");
-    members.grant(key(4), Role::Read, "di", &device(3)).expect("and come back");
+    members.remove(&key(4), &Written::default(), &device(4)).expect("any member may leave");
+    members.grant(key(4), Role::Read, "di", &device(3)).expect("a device may be admitted again");
     assert_eq!(members.role(&key(4)), Some(Role::Read));
     let names: Vec<_> = members.members().into_iter().map(|member| (member.name, member.by)).collect();
     assert_eq!(names[0], ("ada's laptop".into(), None));
@@ -119,7 +119,7 @@ fn nobody_does_what_the_tree_does_not_let_them() {
 }
 
 #[test]
-fn a_chain_of_admins_ends_somewhere() {
+fn a_chain_of_admins_has_a_maximum_depth() {
     let mut members = begun();
     let mut last = OWNER;
     let outcome = (10..).find_map(|next| {
@@ -132,7 +132,7 @@ fn a_chain_of_admins_ends_somewhere() {
 }
 
 #[test]
-fn whoever_is_above_says_how_much_a_member_may_have() {
+fn the_highest_admin_sets_the_quota() {
     let mut members = begun();
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     members.grant(key(3), Role::Write, "cy", &device(2)).expect("an admin may");
@@ -145,10 +145,10 @@ fn whoever_is_above_says_how_much_a_member_may_have() {
     assert_eq!(members.limit(&key(9), None, &device(OWNER)), Err(Refused::NoMember));
     let (before, mut said) = (members.clone(), Vec::new());
     let mut limit = |who, bytes| {
-        said.extend(members.limit(&key(3), bytes, &device(who)).expect("it is above"));
+        said.extend(members.limit(&key(3), bytes, &device(who)).expect("the admin is above the member"));
         members.quota(&key(3))
     };
-    assert_eq!((limit(2, Some(100)), limit(2, None)), (Some(100), None), "the last word");
+    assert_eq!((limit(2, Some(100)), limit(2, None)), (Some(100), None), "the latest quota applies");
     limit(OWNER, Some(50));
     limit(OWNER, Some(500));
     limit(2, Some(7));
@@ -157,28 +157,28 @@ fn whoever_is_above_says_how_much_a_member_may_have() {
         for record in order {
             assert!(here.insert(record, &device(9)).is_ok());
         }
-        assert_eq!(here.root(), members.root(), "one word of each is kept");
-        assert_eq!(here.quota(&key(3)), Some(500), "the last word of whoever is highest");
+        assert_eq!(here.root(), members.root(), "one quota of each admin is kept");
+        assert_eq!(here.quota(&key(3)), Some(500), "the latest quota of the highest admin applies");
         assert_eq!(here.members().iter().filter_map(|member| member.quota).collect::<Vec<_>>(), [500]);
     }
     members.limit(&key(2), Some(9), &device(OWNER)).expect("the owner may");
     members.grant(key(2), Role::Admin, "bo", &device(2)).expect("an admin may");
-    assert_eq!(members.quota(&key(2)), Some(9), "nobody gives itself more");
+    assert_eq!(members.quota(&key(2)), Some(9), "an admin cannot raise its own quota");
     members.grant(key(3), Role::Read, "cy", &device(4)).expect("an admin may");
-    assert_eq!(members.quota(&key(3)), None, "another admin lets it in without a limit");
+    assert_eq!(members.quota(&key(3)), None, "another admin admitted it without a limit");
     members.remove(&key(3), &Written::default(), &device(OWNER)).expect("the owner may");
     members.grant(key(3), Role::Write, "cy", &device(2)).expect("an admin may");
-    assert_eq!(members.quota(&key(3)), None, "it begins anew");
+    assert_eq!(members.quota(&key(3)), None, "a new grant has no quota");
 }
 
-/// An admin who fills the list could not be removed otherwise.
+/// Otherwise an admin that fills the list could not be removed.
 #[test]
 fn there_is_always_room_for_a_removal_by_the_owner() {
     let mut members = begun();
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     let mut filled = 0;
     let outcome = loop {
-        // Nobody checks these keys; making real ones would take a while.
+        // These keys are never verified, and generating real ones would be slow.
         let invited = members.invite(DeviceKey([7; 32]), Role::Read, filled, &device(2));
         filled += 1;
         if let Err(refused) = invited {
@@ -186,15 +186,15 @@ fn there_is_always_room_for_a_removal_by_the_owner() {
         }
     };
     assert_eq!(outcome, Refused::Full);
-    members.remove(&key(2), &Written::default(), &device(OWNER)).expect("there is room for that");
+    members.remove(&key(2), &Written::default(), &device(OWNER)).expect("the removal fits");
     assert_eq!(members.role(&key(2)), None);
-    members.grant(key(3), Role::Admin, "cy", &device(OWNER)).expect("and for others");
+    members.grant(key(3), Role::Admin, "cy", &device(OWNER)).expect("the owner's grant fits");
     let again = Members::decode(members.space(), &members.encode(), &device(9)).expect("all of it fits");
     assert_eq!(again.root(), members.root());
 }
 
 #[test]
-fn no_flipped_bit_of_a_record_counts() {
+fn a_record_with_a_flipped_bit_is_rejected() {
     let mut members = begun();
     let first = members.clone();
     let said = members.grant(key(2), Role::Write, "bo", &device(OWNER)).expect("the owner may");
@@ -210,9 +210,9 @@ fn no_flipped_bit_of_a_record_counts() {
     assert!(Members::decode(other, &members.encode(), &device(9)).is_err(), "of another space");
 }
 
-/// Found by reading: whoever was removed could still take back what those had written whom it had let in, and others kept.
+/// Regression: a removed admin could still revoke writes of the devices below it, which other devices had kept.
 #[test]
-fn a_removed_admin_does_not_say_what_counts_of_others() {
+fn a_removed_admin_cannot_revoke_writes() {
     let (mut members, replica) = (begun(), ReplicaId::from_u128(7));
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     let granted = members.grant(key(3), Role::Write, "cy", &device(2)).expect("an admin may");
@@ -223,28 +223,28 @@ fn a_removed_admin_does_not_say_what_counts_of_others() {
     let kept = |seq| Some(BTreeMap::from([(replica, seq)]));
 
     let mut apart = members.clone();
-    let taken = apart.remove(&key(3), &written(2), &device(2)).expect("whom he let in");
-    assert_eq!(ends(&apart), kept(2), "while he is a member");
+    let taken = apart.remove(&key(3), &written(2), &device(2)).expect("the admin admitted this device");
+    assert_eq!(ends(&apart), kept(2), "while the admin is a member");
     let removed = members.remove(&key(2), &written(5), &device(OWNER)).expect("the owner may");
     assert_eq!(ends(&members), kept(5));
     for (members, records) in [(&mut members, taken), (&mut apart, removed)] {
         for record in records {
-            members.insert(record, &device(9)).expect("somebody passes it on");
+            members.insert(record, &device(9)).expect("the record is valid");
         }
-        assert_eq!(ends(members), kept(5), "whatever came first");
+        assert_eq!(ends(members), kept(5), "in either order");
         assert_eq!(members.role(&key(3)), None);
     }
 
-    // What he took back while he was an admin does not come back with his removal.
+    // Writes that the admin revoked before its own removal stay revoked.
     let mut members = begun();
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     members.insert(granted[0].clone(), &device(9)).expect("the same grant");
-    members.remove(&key(3), &written(2), &device(2)).expect("whom he let in");
+    members.remove(&key(3), &written(2), &device(2)).expect("the admin admitted this device");
     members.remove(&key(2), &written(5), &device(OWNER)).expect("the owner may");
     assert_eq!(ends(&members), kept(2));
 }
 
-/// Found by reading: it could leave in ever new ways, and fill the list of records.
+/// Regression: a member could leave many times with different records, and fill the list.
 #[test]
 fn a_member_leaves_once_and_can_be_removed_after_that() {
     let mut members = begun();
@@ -252,11 +252,11 @@ fn a_member_leaves_once_and_can_be_removed_after_that() {
     let before = members.clone();
     let left = |seq| {
         let written = Written(vec![(
-            (before.held(&key(2)).next().expect("his grant").0.tag(), key(2)),
+            (before.held(&key(2)).next().expect("the member has a grant").0.tag(), key(2)),
             ReplicaId::from_u128(7),
             seq,
         )]);
-        before.clone().remove(&key(2), &written, &device(2)).expect("everybody may leave").remove(0)
+        before.clone().remove(&key(2), &written, &device(2)).expect("any member may leave").remove(0)
     };
     let all: Vec<Record> = (1..5).map(left).collect();
     let mut roots = BTreeSet::new();
@@ -268,52 +268,55 @@ fn a_member_leaves_once_and_can_be_removed_after_that() {
         roots.insert(here.root());
         members = here;
     }
-    assert_eq!(roots.len(), 1, "all keep the same");
-    // Let in by somebody else she is not kept in by what she left.
+    assert_eq!(roots.len(), 1, "all orders keep the same record");
+    // Another admin admits the device again. The grant that it left must not block that admin's removal.
     members.grant(key(3), Role::Admin, "cy", &device(OWNER)).expect("the owner may");
     members.grant(key(2), Role::Read, "bo", &device(3)).expect("an admin may");
-    members.remove(&key(2), &Written::default(), &device(3)).expect("who let her in");
-    members.remove(&key(2), &Written::default(), &device(OWNER)).expect("she has no say any more");
+    members.remove(&key(2), &Written::default(), &device(3)).expect("this admin admitted the device");
+    members
+        .remove(&key(2), &Written::default(), &device(OWNER))
+        .expect("the owner may remove the grant that was left");
     assert_eq!(members.remove(&key(2), &Written::default(), &device(OWNER)), Err(Refused::NoMember));
 }
 
-/// Found by reading: an admin could let in a second device of its own through somebody above it, and that stayed when it was removed.
+/// Regression: an admin could admit its own second device through a higher admin, and that device survived the admin's removal.
 #[test]
-fn who_was_invited_goes_with_who_invited_it() {
+fn an_invited_device_is_removed_with_its_inviter() {
     let mut members = begun();
     for number in [2, 3] {
         members.grant(key(number), Role::Admin, "admin", &device(OWNER)).expect("the owner may");
     }
     members.grant(key(4), Role::Admin, "below", &device(2)).expect("an admin may");
     members.invite(key(40), Role::Admin, HOUR, &device(2)).expect("an admin may");
-    // Somebody beside him makes one for the same key, and gets nobody by that.
+    // Another admin invites the same key. The first invitation still applies.
     members.invite(key(40), Role::Read, HOUR, &device(4)).expect("an admin may");
     let let_in = |by: u8| {
         let mut members = members.clone();
         members.redeem(&key(40), key(5), "new", 0, &device(by)).map(|news| (members, news))
     };
-    assert_eq!(let_in(3).map(drop), Err(Refused::NotAllowed), "he is neither above nor below");
+    assert_eq!(let_in(3).map(drop), Err(Refused::NotAllowed), "this admin is neither above nor below");
     for by in [OWNER, 2, 4] {
         let (mut after, news) = let_in(by).expect("there is an invitation");
         assert_eq!(after.role(&key(5)), Some(Role::Admin));
         let mut elsewhere = members.clone();
-        assert_eq!(elsewhere.take_in(news, &device(9)).1, Ok(()), "others believe it");
+        assert_eq!(elsewhere.take_in(news, &device(9)).1, Ok(()), "other devices accept the records");
         assert_eq!(elsewhere.root(), after.root());
         after.remove(&key(2), &Written::default(), &device(OWNER)).expect("the owner may");
-        assert_eq!(after.role(&key(5)), None, "let in by {by}");
+        assert_eq!(after.role(&key(5)), None, "admitted by {by}");
     }
 }
 
-/// Found by reading: of whom a removed admin had let in, all but 256 ids counted no more.
+/// Regression: when an admin was removed, only 256 replica ids of the devices below it stayed valid.
 #[test]
-fn all_stays_that_many_wrote_below_a_removed_admin() {
+fn writes_of_many_ids_below_a_removed_admin_stay_valid() {
     let mut members = begun();
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     let granted = members.grant(key(3), Role::Write, "cy", &device(2)).expect("an admin may");
     let grant = (granted[0].id(&members.space()).tag(), key(3));
     let written = (1..=600).map(|id| (grant, ReplicaId::from_u128(id), 7)).collect();
     members.remove(&key(2), &Written(written), &device(OWNER)).expect("the owner may");
-    let ends = members.writers(&key(OWNER)).grants[&grant].clone().expect("she went with him");
+    let ends =
+        members.writers(&key(OWNER)).grants[&grant].clone().expect("the writer was removed with its admin");
     assert!((1..=600).all(|id| ends.get(&ReplicaId::from_u128(id)) == Some(&7)));
     let again = Members::decode(members.space(), &members.encode(), &device(9)).expect("it fits");
     assert_eq!(again.root(), members.root());
@@ -321,7 +324,7 @@ fn all_stays_that_many_wrote_below_a_removed_admin() {
 
 /// An owner restored last night's backup and revoked a member there. The earlier removal won in half of all cases.
 #[test]
-fn of_two_removals_by_one_admin_the_later_counts() {
+fn the_later_of_two_removals_by_one_admin_wins() {
     let (owner, replica) = (device(OWNER), ReplicaId::from_u128(2));
     let mut backup = begun();
     backup.grant(key(2), Role::Write, "bo", &owner).expect("the owner may");
@@ -333,10 +336,10 @@ fn of_two_removals_by_one_admin_the_later_counts() {
             let records = members.revoke(&key(2), &Written(vec![(grant, replica, seq)]), None, time, &owner);
             (members, records.expect("the owner may"))
         });
-        second.take_in(early, &owner).1.expect("sound");
+        second.take_in(early, &owner).1.expect("the records are valid");
         let again = second.reassert(&owner);
         reasserted += again.len();
-        first.take_in([late, again].concat(), &owner).1.expect("sound");
+        first.take_in([late, again].concat(), &owner).1.expect("the records are valid");
         assert_eq!((first.reassert(&owner), first.root()), (Vec::new(), second.root()));
         assert_eq!(first.writers(&key(OWNER)).grants[&grant].as_ref().map(|ends| ends[&replica]), Some(4));
     }

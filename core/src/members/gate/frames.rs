@@ -1,4 +1,4 @@
-//! What the two ends of a [gate](super) say, frame by frame.
+//! The frames of the [membership handshake](super).
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -12,11 +12,11 @@ use crate::limits::{GOSSIP_BYTES, MEMBER_DEPTH, MEMBER_RECORDS};
 use crate::members::{Listed, Name, Record};
 use crate::sync::message::{Key, Tag};
 
-/// How a frame of the gate begins.
+/// The first byte of every handshake frame.
 const MARK: u8 = 0xff;
 pub(super) const VERSION: u8 = 3;
 
-/// Whose device it is, and which records it has.
+/// A device's proof of identity, with a tag of its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Pass {
     pub(super) device: DeviceKey,
@@ -24,7 +24,7 @@ pub(super) struct Pass {
     pub(super) records: Tag,
 }
 
-/// Who was invited: with the secret, over its own pass.
+/// Proof of an invitation: a signature of the sender's pass with the invitation's secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Invited {
     pub(super) key: DeviceKey,
@@ -32,7 +32,7 @@ pub(super) struct Invited {
     pub(super) name: Name,
 }
 
-/// The first frame. The beginning never changes: it stands where a hello has the same.
+/// The first frame. Its leading fields must never change, because a hello has the same fields at the same offsets.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Open {
     pub(super) key: Key,
@@ -71,17 +71,17 @@ impl Said {
     }
 }
 
-/// Whether a frame belongs here, and not to the sync protocol.
+/// Whether a frame belongs to the handshake instead of the sync protocol.
 pub fn is_of_gate(frame: &[u8]) -> bool {
     frame.first() == Some(&MARK)
 }
 
-/// What records are called on streams.
+/// The short names that identify records on streams.
 pub fn names(space: &SpaceId, records: &[Record]) -> Vec<Tag> {
     records.iter().map(|record| cut(&record.id(space).0)).collect()
 }
 
-/// Records that were made or heard of, for a peer that has passed.
+/// The frame that sends new records to a peer after the handshake.
 pub fn news(records: Vec<Record>) -> Option<Vec<u8>> {
     if records.is_empty() {
         return None;
@@ -89,12 +89,12 @@ pub fn news(records: Vec<Record>) -> Option<Vec<u8>> {
     Some(Said::Give { records: BoundedVec::new(records)?, want: Names::default() }.frame())
 }
 
-/// What an engine publishes, for a peer that has passed.
+/// The frame that forwards a published message to a peer after the handshake.
 pub fn published(frame: Vec<u8>) -> Option<Vec<u8>> {
     Some(Said::Publish(BoundedBytes::new(frame)?).frame())
 }
 
-/// What a refused peer is told.
+/// The frame that refuses a peer.
 pub fn refusal(why: Refusal) -> Vec<u8> {
     Said::No(why).frame()
 }

@@ -1,12 +1,12 @@
-//! What two devices say to each other before they sync.
+//! Tests of the membership handshake.
 
 use super::*;
 
-/// A device with what it knows.
+/// A device with its records.
 struct End {
     number: u8,
     members: Members,
-    /// Whom it has met since it started.
+    /// The devices that it has met since it started.
     met: Vec<u8>,
     invitation: Option<[u8; 32]>,
     now_ms: u64,
@@ -29,16 +29,16 @@ impl End {
     }
 }
 
-/// What an engine says first, as far as a gate looks at it, and what another answers.
+/// Stand-ins for the hello of an engine and for the answer to it.
 const HELLO: [u8; 30] = [0; 30];
 const ANSWER: [u8; 20] = [1; 20];
 
-/// Lets two devices meet on a stream; how many frames it took, with the hello and its answer, and their bytes.
+/// Runs a handshake between two devices. Returns the number of frames, including the hello and its answer, and their bytes.
 fn meet(a: &mut End, b: &mut End) -> Result<(usize, usize), Refusal> {
     meet_as(a, b, [[1, 2], [2, 1]], |_, _| {})
 }
 
-/// Tells of new records as a host does.
+/// Announces new records as a host does.
 fn tell(end: &End, gate: &mut Gate) -> Option<Vec<u8>> {
     let records = end.members.records();
     if gate.has_passed() {
@@ -48,7 +48,7 @@ fn tell(end: &End, gate: &mut Gate) -> Option<Vec<u8>> {
     None
 }
 
-/// The same for two that see these ends, the own one first. `between` is run before each frame but the first arrives.
+/// Like `meet`, with the transport identities that each side sees, its own first. `between` runs before each frame except the first.
 fn meet_as(
     a: &mut End,
     b: &mut End,
@@ -63,7 +63,7 @@ fn meet_as(
     let mut gates =
         [gate(boundary::Role::Initiator, seen_by_a, a, b), gate(boundary::Role::Responder, seen_by_b, b, a)];
     let mut steps = vec![(0, a.with(|here| gates[0].begin(here)))];
-    assert!(b.with(|here| gates[1].begin(here)).is_empty(), "it waits");
+    assert!(b.with(|here| gates[1].begin(here)).is_empty(), "the responder waits");
     let (mut frames, mut engines, mut sent, mut bytes) = (Vec::new(), [false; 2], 0, 0);
     loop {
         for (at, step) in
@@ -73,19 +73,19 @@ fn meet_as(
             match step {
                 Step::Send(frame) | Step::Welcome(frame) => frames.push((1 - at, frame)),
                 Step::Pass => {
-                    assert!(!std::mem::replace(&mut engines[at], true), "once");
+                    assert!(!std::mem::replace(&mut engines[at], true), "the engine is connected only once");
                     if at == 0 {
                         frames.push((1, end.with(|here| gates[0].send(here, HELLO.to_vec()))));
                     }
                 }
-                Step::Anew => assert!(std::mem::take(&mut engines[at]), "it had begun"),
+                Step::Anew => assert!(std::mem::take(&mut engines[at]), "the engine was connected"),
                 Step::Hello(frame) if at == 1 => {
                     assert_eq!(frame, HELLO);
                     frames.push((0, end.with(|here| gates[1].send(here, ANSWER.to_vec()))));
                 }
                 Step::Hello(frame) => assert_eq!(frame, ANSWER),
                 Step::News(_) => {}
-                Step::Published(_) | Step::Refused(_) | Step::Refuse(_) => panic!("nobody says that here"),
+                Step::Published(_) | Step::Refused(_) | Step::Refuse(_) => panic!("unexpected step"),
             }
         }
         if frames.is_empty() {
@@ -113,7 +113,7 @@ fn meet_as(
         }
         steps.push((to, heard));
     }
-    assert!(engines == [true; 2] && gates.iter().all(Gate::has_passed), "everything was said");
+    assert!(engines == [true; 2] && gates.iter().all(Gate::has_passed), "both sides have passed");
     assert!(a.members.root() == b.members.root() || a.members.is_full());
     a.met.push(b.number);
     b.met.push(a.number);
@@ -130,42 +130,42 @@ fn members_meet_and_learn_of_others() {
     let mut cy = End::new(3, &ada.members);
     cy.members.grant(key(4), Role::Read, "di", &device(3)).expect("an admin may");
     let mut di = End::new(4, &cy.members);
-    assert!(meet(&mut di, &mut bo).is_ok(), "she shows what lets her in");
-    assert!(meet(&mut ada, &mut di).is_ok(), "and so does who is dialled");
+    assert!(meet(&mut di, &mut bo).is_ok(), "an unknown initiator sends its chain");
+    assert!(meet(&mut ada, &mut di).is_ok(), "an unknown responder sends its chain");
     let mut silent = Gate::new(boundary::Role::Responder, [&[2], &[1]], [0; 8], None);
-    // It may have started anew.
+    // The responder may have restarted, so it asks who the peer is.
     let asked = bo.with(|here| silent.receive(here, &HELLO));
     assert!(matches!(&asked[..], [Step::Send(_)]) && !silent.has_passed());
     let refused = bo.with(|here| silent.receive(here, &HELLO));
-    assert_eq!(refused, [Step::Refuse(Refusal::Stranger)], "who does not say who it is");
+    assert_eq!(refused, [Step::Refuse(Refusal::Stranger)], "the peer did not identify itself");
     let mut stranger = End::new(8, &members);
     assert_eq!(meet(&mut stranger, &mut bo), Err(Refusal::Stranger));
     assert_eq!(meet(&mut bo, &mut stranger), Err(Refusal::Stranger));
 }
 
 #[test]
-fn two_that_have_met_say_hello_at_once() {
+fn known_peers_skip_the_handshake() {
     let mut members = begun();
     members.grant(key(2), Role::Write, "bo", &device(OWNER)).expect("the owner may");
     let (mut ada, mut bo) = (End::new(OWNER, &members), End::new(2, &members));
     let spoken = HELLO.len() + ANSWER.len();
     assert!(meet(&mut ada, &mut bo).is_ok());
-    assert_eq!(meet(&mut ada, &mut bo), Ok((2, spoken + 8)), "a tag of the records is all that it costs");
-    assert_eq!(meet(&mut bo, &mut ada), Ok((2, spoken + 8)), "whoever begins");
-    // Who started anew asks once who that is.
+    assert_eq!(meet(&mut ada, &mut bo), Ok((2, spoken + 8)), "the only overhead is the records tag");
+    assert_eq!(meet(&mut bo, &mut ada), Ok((2, spoken + 8)), "in either direction");
+    // A restarted device asks once who the peer is.
     bo.met.clear();
     assert_eq!(meet(&mut ada, &mut bo).map(|(frames, _)| frames), Ok(6));
     assert_eq!(meet(&mut ada, &mut bo), Ok((2, spoken + 8)));
     ada.met.clear();
     assert_eq!(meet(&mut ada, &mut bo).map(|(frames, _)| frames), Ok(4));
-    // Records that one lacks come first, whoever that is.
+    // Missing records are exchanged first, whichever side lacks them.
     for lacks_them in [false, true] {
         let (one, other) = if lacks_them { (&mut ada, &mut bo) } else { (&mut bo, &mut ada) };
         ada_grants(&mut members, if lacks_them { 3 } else { 4 });
         other.members = members.clone();
-        assert!(meet(one, other).is_ok_and(|(frames, _)| frames > 4), "roots are compared in there");
+        assert!(meet(one, other).is_ok_and(|(frames, _)| frames > 4), "`meet` compares the roots");
     }
-    // Whoever was removed meanwhile is no member, met or not.
+    // A removed device is refused even if it was met before.
     ada.members.remove(&key(2), &Written::default(), &device(OWNER)).expect("the owner may");
     assert_eq!(meet(&mut bo, &mut ada), Err(Refusal::Removed));
     assert_eq!(meet(&mut ada, &mut bo), Err(Refusal::Removed));
@@ -175,9 +175,9 @@ fn ada_grants(members: &mut Members, number: u8) {
     members.grant(key(number), Role::Read, "", &device(OWNER)).expect("the owner may");
 }
 
-/// Found by reading: streams that had not passed yet heard of no new record, and were not asked again.
+/// Regression: a stream in mid-handshake missed new records, and never asked for them.
 #[test]
-fn records_made_while_two_greet_reach_the_other() {
+fn records_made_during_a_handshake_reach_the_peer() {
     let mut members = begun();
     members.grant(key(2), Role::Write, "bo", &device(OWNER)).expect("the owner may");
     let (mut ada, mut bo) = (End::new(OWNER, &members), End::new(2, &members));
@@ -195,7 +195,7 @@ fn records_made_while_two_greet_reach_the_other() {
                 true => meet_as(&mut ada, &mut bo, ends, |ada, _| grants(ada)),
                 false => meet_as(&mut bo, &mut ada, ends, |_, ada| grants(ada)),
             };
-            // `meet_as` compares what both know in the end.
+            // `meet_as` checks that both end with the same records.
             assert!(met.is_ok(), "{met:?}");
         }
         if round < 3 {
@@ -205,33 +205,33 @@ fn records_made_while_two_greet_reach_the_other() {
 }
 
 #[test]
-fn whoever_was_removed_hears_so_from_those_who_know() {
+fn a_removed_device_is_refused_by_peers_that_have_the_removal() {
     let mut members = begun();
     members.grant(key(2), Role::Write, "bo", &device(OWNER)).expect("the owner may");
     members.grant(key(3), Role::Write, "cy", &device(OWNER)).expect("the owner may");
     let (mut ada, mut bo, mut cy) = (End::new(OWNER, &members), End::new(2, &members), End::new(3, &members));
     ada.members.remove(&key(2), &Written::default(), &device(OWNER)).expect("the owner may");
-    assert!(meet(&mut bo, &mut cy).is_ok(), "cy has not heard of it");
+    assert!(meet(&mut bo, &mut cy).is_ok(), "cy does not have the removal yet");
     assert_eq!(meet(&mut bo, &mut ada), Err(Refusal::Removed));
     assert!(meet(&mut cy, &mut ada).is_ok());
     assert_eq!(meet(&mut bo, &mut cy), Err(Refusal::Removed));
     assert_eq!(meet(&mut cy, &mut bo), Err(Refusal::Removed));
-    // Let in again by somebody whose word has not reached everybody.
+    // The device is admitted again, by a record that cy lacks.
     ada.members.grant(key(2), Role::Write, "bo", &device(OWNER)).expect("the owner may");
     let mut bo = End::new(2, &ada.members);
-    assert!(meet(&mut bo, &mut cy).is_ok(), "he shows what lets him in now");
+    assert!(meet(&mut bo, &mut cy).is_ok(), "bo sends its new chain");
 }
 
-/// Found by reading: whoever was removed could go on taking back what it had written, and fill the list of records.
+/// Regression: a removed device could keep revoking its own writes, and fill the list of records.
 #[test]
-fn whoever_was_removed_has_no_say_any_more() {
+fn records_from_a_removed_device_are_ignored() {
     let mut members = begun();
     let granted = members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     let grant = granted[0].id(&members.space()).tag();
     let replica = ReplicaId::from_u128(7);
     let mut bo = members.clone();
-    let more = bo.grant(key(3), Role::Write, "cy", &device(2)).expect("he does not know it yet");
-    let left = bo.remove(&key(2), &Written::default(), &device(2)).expect("everybody may leave");
+    let more = bo.grant(key(3), Role::Write, "cy", &device(2)).expect("bo does not have the removal yet");
+    let left = bo.remove(&key(2), &Written::default(), &device(2)).expect("any member may leave");
     members
         .remove(&key(2), &Written(vec![((grant, key(2)), replica, 5)]), &device(OWNER))
         .expect("the owner may");
@@ -241,26 +241,29 @@ fn whoever_was_removed_has_no_say_any_more() {
         let mut from = Gate::new(boundary::Role::Initiator, [&[1], &[2]], [5; 8], None);
         let mut to = Gate::new(boundary::Role::Responder, [&[2], &[1]], [5; 8], None);
         let open = bo.with(|here| from.open(here));
-        assert!(matches!(ada.with(|here| to.receive(here, &open))[..], [Step::Send(_)]), "what lets him in?");
+        assert!(
+            matches!(ada.with(|here| to.receive(here, &open))[..], [Step::Send(_)]),
+            "asks for the chain"
+        );
         let chain = [&[0xff, 3], &crate::codec::encode(&records)[..]].concat();
         assert_eq!(ada.with(|here| to.receive(here, &chain)), [Step::Refuse(Refusal::Removed)]);
     }
-    assert_eq!(ada.members.root(), members.root(), "nothing was taken in");
+    assert_eq!(ada.members.root(), members.root(), "no record was added");
 
-    // A member may pass it on.
-    members.insert(left[0].clone(), &device(9)).expect("it is sound");
-    let ends = members.writers(&key(OWNER)).grants[&(grant, key(2))].clone().expect("he was removed");
-    assert_eq!(ends, BTreeMap::from([(replica, 5)]), "what the owner kept stays");
+    // A member may forward the record.
+    members.insert(left[0].clone(), &device(9)).expect("the record is valid");
+    let ends = members.writers(&key(OWNER)).grants[&(grant, key(2))].clone().expect("bo was removed");
+    assert_eq!(ends, BTreeMap::from([(replica, 5)]), "the owner's ends still apply");
 }
 
-/// Found by reading: a record that rests on one for which there was no room looked like a lie.
+/// Regression: a record whose dependency did not fit was treated as misbehaviour.
 #[test]
-fn two_whose_lists_are_full_of_other_records_still_meet() {
+fn devices_with_different_full_lists_still_connect() {
     let mut members = begun();
     members.grant(key(2), Role::Admin, "bo", &device(OWNER)).expect("the owner may");
     let fill = |members: &mut Members, number: u8, from: u64, room: usize| {
-        // A hostile one goes on where others make no more.
-        let by = members.admin(&key(number)).expect("he may");
+        // A hostile admin signs records beyond the limit at which honest ones stop.
+        let by = members.admin(&key(number)).expect("an admin");
         for until_ms in from.. {
             let body = Body::Invite { by, key: DeviceKey([7; 32]), role: Role::Read, until_ms };
             let record = Record::sign(&members.space(), body, &device(number));
@@ -284,7 +287,7 @@ fn two_whose_lists_are_full_of_other_records_still_meet() {
     grant(3, 4, Role::Write);
     assert!(meet(&mut ada, &mut bo).is_ok());
     assert!(meet(&mut bo, &mut ada).is_ok());
-    assert_eq!(ada.members.role(&key(3)), None, "there was no room for her");
+    assert_eq!(ada.members.role(&key(3)), None, "there was no room for the grant");
 }
 
 #[test]
@@ -294,8 +297,8 @@ fn an_invitation_lets_one_device_in_once_and_in_time() {
     members.invite(key(40), Role::Write, HOUR, &device(OWNER)).expect("the owner may");
     members.grant(key(2), Role::Write, "bo", &device(OWNER)).expect("the owner may");
     let (mut ada, mut bo) = (End::new(OWNER, &members), End::new(2, &members));
-    let nobody = Members::none(members.space());
-    let invited = |number| End { invitation: Some(secret), ..End::new(number, &nobody) };
+    let no_records = Members::none(members.space());
+    let invited = |number| End { invitation: Some(secret), ..End::new(number, &no_records) };
     assert_eq!(meet(&mut invited(5), &mut bo), Err(Refusal::NoAdmin));
     ada.now_ms = HOUR + 1;
     assert_eq!(meet(&mut invited(5), &mut ada), Err(Refusal::Expired));
@@ -304,24 +307,24 @@ fn an_invitation_lets_one_device_in_once_and_in_time() {
     assert_eq!(meet(&mut cy, &mut ada).map(|(frames, _)| frames), Ok(4));
     assert_eq!(cy.members.role(&key(5)), Some(Role::Write));
     assert_eq!(meet(&mut invited(6), &mut ada), Err(Refusal::Used));
-    assert!(meet(&mut cy, &mut bo).is_ok(), "bo hears of both");
-    let mut guess = End { invitation: Some([41; 32]), ..End::new(6, &nobody) };
+    assert!(meet(&mut cy, &mut bo).is_ok(), "bo receives the new records");
+    let mut guess = End { invitation: Some([41; 32]), ..End::new(6, &no_records) };
     assert_eq!(meet(&mut guess, &mut ada), Err(Refusal::Used));
 }
 
 #[test]
-fn a_proof_is_worth_nothing_on_another_stream() {
+fn a_relayed_proof_is_refused() {
     let mut members = begun();
     members.grant(key(2), Role::Write, "bo", &device(OWNER)).expect("the owner may");
     let (mut ada, mut bo) = (End::new(OWNER, &members), End::new(2, &members));
-    // Somebody in between passes on what they say: each sees another end.
+    // A man in the middle relays the frames, so each side sees a different peer.
     assert_eq!(meet_as(&mut ada, &mut bo, [[1, 9], [9, 2]], |_, _| {}), Err(Refusal::Misbehaved));
     assert!(meet_as(&mut ada, &mut bo, [[1, 2], [2, 1]], |_, _| {}).is_ok());
 }
 
-/// Found by reading: a stranger that a member called could open a stream itself, send back what it had heard, and was taken for that member.
+/// Regression: a stranger that a member dialled could send the member's proof back on a second stream, and pass as that member.
 #[test]
-fn a_proof_that_is_sent_back_is_worth_nothing() {
+fn a_reflected_proof_is_refused() {
     let mut bo = End::new(OWNER, &begun());
     let mut called = Gate::new(boundary::Role::Initiator, [&[1], &[9]], [5; 8], None);
     let heard = bo.with(|here| called.open(here));
@@ -336,17 +339,17 @@ fn no_flipped_bit_of_a_first_frame_opens_a_stream() {
     let (mut ada, mut bo) = (End::new(OWNER, &members), End::new(2, &members));
     let mut gate = Gate::new(boundary::Role::Initiator, [&[1], &[2]], [5; 8], None);
     let frame = ada.with(|here| gate.open(here));
-    // The last eight bytes before the end say which records the sender has: a lie about them costs a comparison.
+    // The eight bytes before the last one are the records tag. A wrong tag only costs a comparison.
     let end = frame.len() - 1;
     for bit in 0..(end - 8) * 8 {
         let mut flipped = frame.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
         let mut other = Gate::new(boundary::Role::Responder, [&[2], &[1]], [0; 8], None);
         let heard = bo.with(|here| other.receive(here, &flipped));
-        // In the first byte it is a frame of the sync protocol, of somebody who has not said who it is.
+        // A flip in the first byte makes it a sync frame from an unidentified peer.
         let is_asked = bit < 8 && matches!(heard[..], [Step::Send(_)]);
         assert!(is_asked || matches!(heard[..], [Step::Refuse(_)]), "bit {bit}: {heard:?}");
     }
     let heard = ada.with(|here| gate.receive(here, &frame));
-    assert_eq!(heard, [Step::Refuse(Refusal::Misbehaved)], "to whoever sent it");
+    assert_eq!(heard, [Step::Refuse(Refusal::Misbehaved)], "the frame is reflected to its sender");
 }
