@@ -1,39 +1,37 @@
 //! Bounded counters.
 //!
-//! Problem: a number that must not fall below zero, such as a stock or a budget, and several replicas that take from it
-//! while they cannot talk to each other. A sum of changes made apart passes any bound.
+//! Problem: a number such as a stock or a budget must not fall below zero, while disconnected replicas take from it. With a plain counter,
+//! concurrent decrements can pass any bound.
 //!
-//! Idea: escrow (O'Neil, The escrow transactional method, ACM TODS 11(4), 1986), in the form that Balegas, Serra, Duarte,
-//! Ferreira, Shapiro, Rodrigues and Preguiça gave it for replicas (Extending eventually consistent cloud databases for
-//! enforcing numeric invariants, SRDS 2015). The value is divided into *rights*. Whoever adds n holds n rights more, a
-//! transfer hands rights on, and whoever takes n spends n rights of its own, or is refused. A replica knows all that it
-//! made, gave and spent, and at least part of what it was given, so what it counts as its own it really has.
+//! Idea: escrow (O'Neil, The escrow transactional method, ACM TODS 11(4), 1986). Balegas, Serra, Duarte, Ferreira, Shapiro, Rodrigues and
+//! Preguiça adapted it to replicas (Extending eventually consistent cloud databases for enforcing numeric invariants, SRDS 2015). The value
+//! is divided into *rights*. A replica gains n rights when it adds n, and can transfer rights to another replica. To take n it must spend n
+//! of its own rights. A replica knows all rights that it created, gave and spent, and some of those it received. So it never overestimates
+//! its rights.
 //!
 //! | element | payload (canonical varints), written by the first replica that the element names |
 //! |---|---|
-//! | 16 bytes: replica id | all that it added, all that it took |
-//! | 32 bytes: two replica ids | all that the first one gave to the second |
+//! | 16 bytes: replica id | total added, total taken |
+//! | 32 bytes: two replica ids | total transferred from the first to the second |
 //!
-//! Running totals, as in [`super::counter`]: space follows the replicas and the pairs that gave, not the changes. An entry in
-//! another replica's row than its writer's counts for nothing. The sum of all rights is the value, since a transfer takes
-//! from one what it gives to another, whether or not the other has heard of it.
+//! Rows hold running totals, as in [`super::counter`]. So storage grows with the replicas and the transferring pairs, not with the changes.
+//! An entry in the row of another replica is ignored. The rights always add up to the value, because one row records both sides of a
+//! transfer.
 //!
 //! Concurrent cases:
-//! * *Changes of any two replicas*: different rows, all count. Each was paid for by rights of its own.
-//! * *A transfer and a decrement of its receiver*: until the transfer arrives the receiver does not count on it.
-//! * *There is no `clear`*, and no reset. Rights of another replica are its to spend, and it may be spending them now: a
-//!   clear of its total while it takes one more would bring back all that it ever took and not what others had added, so
-//!   the value would fall below zero. Who wants the counter at nothing takes what it has, and so does everybody else.
+//! * *Changes of any two replicas*: they write different rows, and all count. Each replica spent its own rights.
+//! * *A transfer and a decrement by its receiver*: the receiver cannot spend the rights until the transfer arrives.
+//! * *There is no `clear`*, and no reset, because another replica may be spending its rights concurrently. Its new total would restore all
+//!   that it ever took, without what others had added, and the value would fall below zero. To reach zero, each replica takes what it has.
 //!
-//! **What can go below zero.** Rights bind writers that are honest and have one history. A store that was restored or copied
-//! writes under a new id and holds nothing until somebody gives it rights; the old id's rights wait for whoever still
-//! writes under it. Where nobody notices (a machine image put back), both copies spend the same rights. When they meet, what
-//! one of them told nobody goes on under a new id ([`super::carry`]): all that it added, all that it took (it happened),
-//! and nothing of what it gave (nobody has heard of it, and the other copy may have spent the same). So the sum stays
-//! true, and if it says that more was taken than there was, the value is below zero and says by how much. A replica whose
-//! rights are below zero has spent what another copy of it may spend as well; from then on nobody who has seen it takes
-//! more than the value. Of what both copies told others under one id, one total remains, as with every type; the other is
-//! set aside as lost.
+//! **When the value can fall below zero.** Rights only bind honest writers with a single history. A restored or copied store writes under a
+//! new id, and has no rights until it receives a transfer. The rights of the old id stay with that id.
+//!
+//! If a copy goes undetected, as after restoring a machine image, both copies can spend the same rights. When they meet, the unpublished
+//! changes of one copy move to a new id ([`super::carry`]). Its increments and decrements move. Its transfers are dropped, because the
+//! other copy may have spent the same rights. The sum stays correct: a negative value shows how much was overspent. A replica with negative
+//! rights has spent rights that its other copy may also spend. Replicas that have seen this never take more than the value. If both copies
+//! published changes under one id, one total remains and the other is set aside as lost, as with every type.
 
 use alloc::collections::BTreeMap;
 use core::ops::ControlFlow;
@@ -52,26 +50,25 @@ view!(
     BoundedCounterView, BOUNDED_COUNTER, kept
 );
 
-/// A [`BoundedCounterView`] that stands alone.
+/// A standalone [`BoundedCounterView`].
 pub type BoundedCounter = Standalone<BoundedCounterView>;
 
 impl BoundedCounterView {
-    /// Adds `n`, and as many rights of the writer's. Nothing is written for 0. Fails with [`DataError::CounterFull`] when
-    /// all that the writer ever added would pass 2^64 - 1.
+    /// Adds `n` to the value and to the writer's rights. Writes nothing for 0. Fails with [`DataError::CounterFull`] if the writer's total
+    /// would exceed 2^64 - 1.
     pub fn increment<W: WriteRows>(&self, rows: &mut W, n: u64) -> Result<(), W::Error> {
         self.recount(rows, n, 0)
     }
 
-    /// Takes `n`, and spends as many rights of the writer's. Nothing is written for 0. Fails with [`DataError::NoRights`]
-    /// when it has fewer, even if the whole counter has more.
+    /// Takes `n` from the value and from the writer's rights. Writes nothing for 0. Fails with [`DataError::NoRights`] if the writer has
+    /// fewer rights, even if the counter has more.
     pub fn decrement<W: WriteRows>(&self, rows: &mut W, n: u64) -> Result<(), W::Error> {
         self.check_rights(rows, n)?;
         self.recount(rows, 0, n)
     }
 
-    /// Gives `n` rights of the writer's to another replica. The value stays. Nothing is written for 0, nor for a gift to
-    /// oneself. Fails with [`DataError::NoRights`] when the writer has fewer. Rights that are given to an id which nobody
-    /// writes under any more are out of reach.
+    /// Transfers `n` of the writer's rights to another replica, without changing the value. Writes nothing for 0, or if `to` is the writer.
+    /// Fails with [`DataError::NoRights`] if the writer has fewer rights. Rights transferred to an id that is no longer in use are lost.
     pub fn transfer<W: WriteRows>(&self, rows: &mut W, to: &ReplicaId, n: u64) -> Result<(), W::Error> {
         let from = rows.author();
         if n == 0 || from == *to {
@@ -84,8 +81,8 @@ impl BoundedCounterView {
         rows.put(key, payload(&given))
     }
 
-    /// Counts what the writer added and took under another id, where that is lost to everybody else. It has happened, so
-    /// no rights are asked for: they may fall below zero, and so may the value.
+    /// Records increments and decrements that the writer made under another id and that were lost there. They have already happened, so
+    /// rights are not checked. The rights and the value may become negative.
     pub fn recount<W: WriteRows>(&self, rows: &mut W, added: u64, taken: u64) -> Result<(), W::Error> {
         if (added, taken) == (0, 0) {
             return Ok(());
@@ -98,19 +95,18 @@ impl BoundedCounterView {
         rows.put(key, payload(&Totals { up, down }))
     }
 
-    /// What was added less what was taken. Below zero only after two copies of one store have spent the same rights, or
-    /// a writer that does not ask for rights. A value outside of `i64` reads as the nearest `i64`.
+    /// Total added minus total taken, clamped to `i64`. It is negative only if two copies of a store spent the same rights, or a writer
+    /// ignored its rights.
     pub fn value<R: ReadRows>(&self, rows: &R) -> Result<i64, R::Error> {
         Ok(nearest(sum(&self.accounts(rows)?)))
     }
 
-    /// What a replica may take or give, as far as is known here: it may know of more. Below zero when it has spent what it
-    /// did not have.
+    /// The rights of a replica, as far as known here. That replica may know of more. They are negative if it has overspent.
     pub fn rights_of<R: ReadRows>(&self, rows: &R, replica: &ReplicaId) -> Result<i64, R::Error> {
         Ok(nearest(self.accounts(rows)?.get(replica).copied().unwrap_or(0)))
     }
 
-    /// The same of every replica that ever had any. They add up to the value.
+    /// The rights of every replica that ever had any. They add up to the value.
     pub fn rights<R: ReadRows>(&self, rows: &R) -> Result<BTreeMap<ReplicaId, i64>, R::Error> {
         Ok(self.accounts(rows)?.into_iter().map(|(replica, rights)| (replica, nearest(rights))).collect())
     }
@@ -120,12 +116,12 @@ impl BoundedCounterView {
         Self(row.object())
     }
 
-    /// Whether the writer may take so much.
+    /// Whether the writer may take `n`.
     pub(super) fn has_rights<W: WriteRows>(&self, rows: &W, n: u64) -> Result<bool, W::Error> {
         Ok(self.refusal(rows, n)?.is_none())
     }
 
-    /// Nobody takes or gives what it has not got, nor, where others have overspent, more than there is.
+    /// Fails if `n` exceeds the writer's rights. If others have overspent, the value is the limit.
     fn check_rights<W: WriteRows>(&self, rows: &W, n: u64) -> Result<(), W::Error> {
         self.refusal(rows, n)?.map_or(Ok(()), |refusal| Err(refusal.into()))
     }
@@ -173,25 +169,25 @@ impl BoundedCounter {
         self.write(|view, rows| view.decrement(rows, n))
     }
 
-    /// Gives rights to another replica; see [`BoundedCounterView::transfer`].
+    /// Transfers rights to another replica; see [`BoundedCounterView::transfer`].
     pub fn transfer(&mut self, to: &ReplicaId, n: u64) -> Result<(), DataError> {
         self.write(|view, rows| view.transfer(rows, to, n))
     }
 
-    /// What was added less what was taken; see [`BoundedCounterView::value`].
+    /// The value; see [`BoundedCounterView::value`].
     pub fn value(&self) -> i64 {
-        self.view().value(self.rows()).expect("a counter reads no keys that could be refused")
+        self.view().value(self.rows()).expect("the keys of a counter are valid")
     }
 
-    /// What may be taken or given here.
+    /// The rights of this replica.
     pub fn rights(&self) -> i64 {
         self.rights_of(&self.replica())
     }
 
-    /// What a replica may take or give; see [`BoundedCounterView::rights_of`].
+    /// The rights of a replica; see [`BoundedCounterView::rights_of`].
     pub fn rights_of(&self, replica: &ReplicaId) -> i64 {
         let rights = self.view().rights_of(self.rows(), replica);
-        rights.expect("a counter reads no keys that could be refused")
+        rights.expect("the keys of a counter are valid")
     }
 }
 
@@ -203,19 +199,19 @@ fn nearest(number: i128) -> i64 {
     i64::try_from(number.clamp(i64::MIN.into(), i64::MAX.into())).expect("clamped")
 }
 
-/// The row in which `from` says what it gave to `to`.
+/// The row with the total that `from` transferred to `to`.
 pub(super) fn transfer_row(object: &Object, from: &ReplicaId, to: &ReplicaId) -> Result<RowKey, DataError> {
     Ok(object.row(&[*from.as_bytes(), *to.as_bytes()].concat())?)
 }
 
-/// Who gives and who gets. A gift to oneself is none.
+/// The sender and receiver of a transfer row. `None` if they are the same replica.
 pub(super) fn pair_of(element: &[u8]) -> Option<(ReplicaId, ReplicaId)> {
     let (from, to) = element.split_at_checked(16)?;
     let pair = (replica_of(from)?, replica_of(to)?);
     (pair.0 != pair.1).then_some(pair)
 }
 
-/// What `replica` itself wrote. More than one entry means a fork; totals only grow, so whoever reads takes the largest.
+/// The entries that `replica` itself wrote. Several entries mean a fork. Totals only grow, so readers take the largest.
 fn own<T: Serialize + for<'de> Deserialize<'de>>(
     entries: &[Entry],
     replica: &ReplicaId,

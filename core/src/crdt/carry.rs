@@ -1,14 +1,14 @@
-//! Counters, when their writer gets a new id: see [`Carry`].
+//! How counters change when their writer gets a new replica id. See [`Carry`].
 //!
-//! | row | stays under the old id | goes on under the new one |
+//! | row | stays under the old id | moves to the new id |
 //! |---|---|---|
-//! | totals of a counter | what was told | what came after, added and taken |
-//! | what resets have seen of it | no more than was told | nothing: the new totals leave it out |
-//! | a bounded counter's transfer | what was told | nothing: the rights stay with whoever gave them |
+//! | totals of a counter | the published totals | the later increments and decrements |
+//! | totals that resets have seen | at most the published totals | nothing: the new totals exclude them |
+//! | a bounded counter's transfer | the published total | nothing: the rights stay with the sender |
 //!
-//! A transfer that was never told has no reader, so taking it back harms nobody. Carried over it would hand out rights
-//! that the other history of the old id may have spent, and the receiver would spend them again in good faith. What was
-//! added goes along with its rights, and what was taken stays taken: it happened, and no other entry says so.
+//! No peer has seen an unpublished transfer, so dropping it is harmless. Keeping it would hand out rights that the other history of the old
+//! id may have spent, and the receiver would spend them again. Increments move together with their rights. Decrements move too, because
+//! they happened and no other entry records them.
 
 use alloc::vec::Vec;
 
@@ -32,7 +32,7 @@ fn write(kind: Kind, totals: Totals) -> Payload {
     if kind == Kind::G_COUNTER { payload(&totals.up) } else { payload(&totals) }
 }
 
-/// Who gives and who gets, by a transfer of a bounded counter.
+/// The sender and receiver, if the row is a transfer of a bounded counter.
 fn transfer(key: &RowKey) -> Option<(ReplicaId, ReplicaId)> {
     pair_of(key.element()).filter(|_| key.kind() == Kind::BOUNDED_COUNTER)
 }

@@ -1,4 +1,4 @@
-//! A transaction being written, over rows that stay as they are until it is committed.
+//! An uncommitted transaction over unchanged rows.
 
 use alloc::collections::BTreeMap;
 use core::cmp::Ordering;
@@ -10,26 +10,26 @@ use crate::row::{
     DataError, Entry, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, Writes, scan_under,
 };
 
-/// Writes held back until they are committed as one act. Reads see them.
+/// Buffers writes until they are committed together. Reads through the draft see them.
 #[derive(Debug)]
 pub struct Draft<'a, R> {
     below: &'a R,
     next: Dot,
     timestamp: Timestamp,
-    /// The new entry of a row, or none for a row that goes.
+    /// The new entry of each written row; `None` for a removed row.
     rows: BTreeMap<RowKey, Option<Entry>>,
-    /// How many fresh names were given.
+    /// The number of fresh dots handed out.
     names: u64,
 }
 
 impl<'a, R> Draft<'a, R> {
-    /// An empty transaction over `below`. `next` is the author's next dot; entries that this draft shows carry it for
-    /// now, and the commit gives each its own.
+    /// An empty transaction over `below`. `next` is the author's next dot. All drafted entries carry it until the commit assigns their own
+    /// dots.
     pub const fn new(below: &'a R, next: Dot, timestamp: Timestamp) -> Self {
         Self { below, next, timestamp, rows: BTreeMap::new(), names: 0 }
     }
 
-    /// What was written; see [`crate::row::Rows::commit`].
+    /// The buffered writes; see [`crate::row::Rows::commit`].
     pub fn into_writes(self) -> Writes {
         let payloads = self.rows.into_iter().map(|(key, entry)| (key, entry.map(|entry| entry.payload)));
         Writes { rows: payloads.collect(), names: self.names }
@@ -46,7 +46,7 @@ impl<R: ReadRows> ReadRows for Draft<'_, R> {
         }
     }
 
-    /// As it was before, until it writes.
+    /// The state of the underlying rows, until the draft has a write.
     fn state(&self) -> Option<u64> {
         self.below.state().filter(|_| self.rows.is_empty())
     }
@@ -112,7 +112,7 @@ mod tests {
         Dot::new(AUTHOR, rows.version_vector().seq(&AUTHOR) + 1)
     }
 
-    /// Rows from an element on, and below it.
+    /// The results of a forward and a backward scan from an element.
     fn seen(rows: &impl ReadRows<Error = DataError>, from: u8, stop: usize) -> [Vec<(u8, u8)>; 2] {
         let object = Object::new(Kind(9), "o").unwrap();
         let mut out = [Vec::new(), Vec::new()];
@@ -127,7 +127,7 @@ mod tests {
     }
 
     properties! {
-        fn a_draft_shows_what_its_commit_will(old: Vec<(u8, u8)>, new: Vec<(u8, Option<u8>)>, from: u8, stop: u8) -> bool {
+        fn a_draft_reads_like_its_commit(old: Vec<(u8, u8)>, new: Vec<(u8, Option<u8>)>, from: u8, stop: u8) -> bool {
             let object = |path| Object::new(Kind(9), path).unwrap();
             let mut rows = Rows::new();
             for (element, value) in old {

@@ -1,10 +1,9 @@
 //! A flag where enable wins.
 //!
-//! Problem: a switch that two replicas may set differently at once. Idea: one row, each write replaces what its writer
-//! saw, and the flag is on if any live entry says so (the enable-wins flag of Riak and AntidoteDB).
+//! Problem: two replicas may set a switch to different values concurrently. Idea: use one row, where each write replaces what its writer
+//! saw. The flag is on if any live entry is true (the enable-wins flag of Riak and AntidoteDB).
 //!
-//! Concurrent cases: *enable and disable*, enabled. A disable that has seen the enable switches it off. A flag that nobody
-//! ever set is off.
+//! Concurrent cases: *enable and disable*, enabled. A disable that has seen the enable switches the flag off. A new flag is off.
 
 use super::view::view;
 use super::{Standalone, view as rows_of};
@@ -16,21 +15,21 @@ view!(
     FlagView, FLAG
 );
 
-/// A [`FlagView`] that stands alone.
+/// A standalone [`FlagView`].
 pub type Flag = Standalone<FlagView>;
 
 impl FlagView {
-    /// Switches it on.
+    /// Switches the flag on.
     pub fn enable<W: WriteRows>(&self, rows: &mut W) -> Result<(), W::Error> {
         self.set(rows, true)
     }
 
-    /// Switches it off, as far as the writer sees it on.
+    /// Switches the flag off. A concurrent enable wins.
     pub fn disable<W: WriteRows>(&self, rows: &mut W) -> Result<(), W::Error> {
         self.set(rows, false)
     }
 
-    /// Whether it is on.
+    /// Whether the flag is on.
     pub fn is_enabled<R: ReadRows>(&self, rows: &R) -> Result<bool, R::Error> {
         let entries = rows.entries(&rows_of::only_row(&self.0))?;
         Ok(entries.iter().any(|entry| Value::decode(&entry.payload) == Ok(Value::Bool(true))))
@@ -42,19 +41,19 @@ impl FlagView {
 }
 
 impl Flag {
-    /// Switches it on.
+    /// Switches the flag on.
     pub fn enable(&mut self) -> Result<(), DataError> {
         self.write(|view, rows| view.enable(rows))
     }
 
-    /// Switches it off, as far as it is on here.
+    /// Switches the flag off. A concurrent enable wins.
     pub fn disable(&mut self) -> Result<(), DataError> {
         self.write(|view, rows| view.disable(rows))
     }
 
-    /// Whether it is on.
+    /// Whether the flag is on.
     pub fn is_enabled(&self) -> bool {
-        self.view().is_enabled(self.rows()).expect("a flag reads no keys that could be refused")
+        self.view().is_enabled(self.rows()).expect("the key of a flag is valid")
     }
 }
 
@@ -77,7 +76,7 @@ mod tests {
         a.disable().unwrap();
         b.merge(&a);
         assert!(!b.is_enabled());
-        // What is neither true nor false is not true.
+        // A payload that is not a boolean counts as off.
         for bytes in [&[3, 2][..], &[], &[0xff, 0xff]] {
             let row = rows_of::only_row(a.view().object());
             a.write(|_, rows| rows.put(row, Payload::new(bytes).unwrap())).unwrap();

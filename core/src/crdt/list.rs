@@ -1,24 +1,29 @@
 //! The list.
 //!
-//! Problem: an order that replicas change at once: they insert at one place, move, edit and remove, and nothing is doubled,
-//! lost or mixed up.
+//! Problem: replicas insert, move, edit and remove items concurrently. No item may be duplicated or lost, and insertions must not
+//! interleave.
 //!
-//! Idea: an item has a name for life, and a *spot* between its neighbours (spot.rs: the order of Fugue). A row holds its
-//! value and the spot where it was when that was written; a second row, its spot after a move, is there only once it was
-//! moved. Items are read in the order of their spots.
+//! Idea: each item has a permanent id, and a position between its neighbours, called a *spot* (spot.rs: the order of Fugue). One row holds
+//! the value, with the item's position at the time of that write. A moved item has a second row with its new position. Items are sorted by
+//! position.
 //!
 //! | element | payload | meaning |
 //! |---|---|---|
-//! | name (24 bytes), 1 | length of the spot (varint), spot, value | the item |
-//! | name, 0 | spot | where it was moved to |
+//! | id (24 bytes), 1 | length of the spot (varint), spot, value | the item |
+//! | id, 0 | spot | its position after a move |
 //!
-//! Concurrent cases: *insert and insert* at one place: both, and what each writer inserts in a row stays together. *Move and
-//! move*: one of the two places, never a copy. *Edit and remove*: the edit wins, and the item stays where its writer saw it.
-//! *Move and remove*: removed. *Edit and edit*: the newest shows. *Edit and move*: both. *Insert and make room* (where spots have
-//! become too long, items around get new ones): what is inserted between two of these lies before or behind all of them.
+//! Concurrent cases:
+//! * *Insert and insert* at one place: both apply, and consecutive insertions of one writer stay together.
+//! * *Move and move*: one position wins. The item is never duplicated.
+//! * *Edit and remove*: the edit wins, and the item stays where the editor saw it.
+//! * *Move and remove*: the removal wins.
+//! * *Edit and edit*: the newest wins.
+//! * *Edit and move*: both apply.
+//! * *Insert and rebalance*: when positions grow too long, nearby items get new ones. An item that is concurrently inserted between two of
+//!   them ends up before or after all of them.
 //!
-//! Cost: an item is a row of about 40 bytes beside its value, a moved one two rows. Positions are found by reading all of
-//! the list: it is for hundreds or thousands of items. For more, or where the order follows from the data, sort a map.
+//! Cost: an item takes one row of about 40 bytes plus its value, and a moved item takes two rows. Finding an index reads the whole list, so
+//! a list suits hundreds or thousands of items. For more, or if the order follows from the data, sort a map.
 
 mod neighbours;
 
@@ -37,21 +42,20 @@ use crate::row::{DataError, Entry, Payload, ReadRows, RowKey, WriteRows};
 use crate::value::Value;
 
 view!(
-    /// A list where what each writer inserts stays together. See the [module page](crate::crdt).
+    /// A list in which concurrent insertions do not interleave. See the [module page](crate::crdt).
     ListView, LIST
 );
 
-/// A [`ListView`] that stands alone.
+/// A standalone [`ListView`].
 pub type List = Standalone<ListView>;
 
-/// Items on each side that move first where there is no room for one more.
+/// The number of items on each side that the first attempt at rebalancing moves.
 const ROOM: usize = 8;
-/// Bytes of a name.
+/// Bytes of an item id.
 const NAME: usize = 24;
 
-/// The name of an item, for life: who inserted it, and a hash of when by its own count, where, and what. Two stores that
-/// write under one id, one of them a copy of the other that nobody noticed, give the same counts; what they insert has two
-/// names all the same.
+/// The permanent id of an item: its author's replica id, and a hash of its dot, position and value. An undetected copy of a store reuses
+/// dots, but the hash still gives its items different ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ItemId([u8; NAME]);
 
@@ -64,7 +68,7 @@ impl ItemId {
         Self(name)
     }
 
-    /// 24 bytes.
+    /// The id as 24 bytes.
     pub const fn to_bytes(self) -> [u8; NAME] {
         self.0
     }
@@ -90,21 +94,21 @@ impl FromStr for ItemId {
     }
 }
 
-/// An item as it is shown.
+/// An item of a list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Item {
-    /// Its name.
+    /// The id of the item.
     pub id: ItemId,
     /// The newest value.
     pub value: Value,
 }
 
-/// What the rows of one item say.
+/// The decoded rows of one item.
 #[derive(Default)]
 struct Found {
     moved: Option<Spot>,
     home: Option<(Spot, Value)>,
-    /// These rows are there, whatever they say: a newer version may know how to read them.
+    /// Whether each row exists, even if it does not decode. A newer version may be able to read it.
     is_moved: bool,
     has_home: bool,
 }
@@ -116,7 +120,7 @@ struct Placed {
     is_moved: bool,
 }
 
-/// All items in their order, and rows that move what is there no more.
+/// All items in order, and the leftover move rows of removed items.
 #[derive(Default)]
 struct Whole {
     items: Vec<Placed>,
@@ -186,18 +190,18 @@ impl ListView {
                 None => {}
             }
         }
-        // Names decide where two stand at one spot.
+        // The sort is stable, so ids order the items that share a position.
         whole.items.sort_by(|one, other| one.spot.cmp(&other.spot));
         Ok(whole)
     }
 
-    /// The item that a row of a list is about.
+    /// The item that a row belongs to.
     pub fn item_of(row: &RowKey) -> Option<ItemId> {
         let (_, id) = row.element().split_last()?;
         ItemId::from_bytes(id)
     }
 
-    /// The value in an entry of a list; none in one that only moves an item.
+    /// The value in an entry of a list; `None` for the entry of a move.
     pub fn value_of(entry: &Entry) -> Option<Value> {
         decode_home(&entry.payload).map(|(_, value)| value)
     }
@@ -207,12 +211,12 @@ impl ListView {
         Ok(self.whole(rows)?.items.into_iter().map(|placed| placed.item).collect())
     }
 
-    /// How many items there are. Reads all of them.
+    /// The number of items. Reads the whole list.
     pub fn len<R: ReadRows>(&self, rows: &R) -> Result<usize, R::Error> {
         Ok(self.whole(rows)?.items.len())
     }
 
-    /// Whether there is none. Reads all of them.
+    /// Whether the list is empty. Reads the whole list.
     pub fn is_empty<R: ReadRows>(&self, rows: &R) -> Result<bool, R::Error> {
         Ok(self.len(rows)? == 0)
     }
@@ -223,14 +227,14 @@ impl ListView {
         Ok(newest(&entries, decode_home).map(|(_, value)| value))
     }
 
-    /// Inserts an item before the one at `index`, or at the end. Beyond the end is an error.
+    /// Inserts an item at `index`. Fails if `index` is greater than the length.
     pub fn insert<W: WriteRows>(
         &self,
         rows: &mut W,
         index: usize,
         value: impl Into<Value>,
     ) -> Result<ItemId, W::Error> {
-        // One name for the item and its spot: a new item is one dot, and so one change for whoever counts them.
+        // The item and its position share one dot, so an insertion counts as one change.
         let (whole, fresh) = (self.whole(rows)?, rows.fresh());
         let spot = self.spot_at(rows, &whole.items.iter().collect::<Vec<_>>(), index, fresh)?;
         let home = encode_home(&spot, &value.into())?;
@@ -245,8 +249,8 @@ impl ListView {
         self.insert(rows, length, value)
     }
 
-    /// Adds an item at the end under a key: one item, whoever adds under it. Of tries that had not seen each other the
-    /// newest shows; one that had not seen the removal of the item brings it back.
+    /// Appends an item at most once for a key, across all replicas. Among concurrent attempts the newest wins. An attempt that is
+    /// concurrent with the item's removal restores the item.
     pub fn push_once<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -290,7 +294,7 @@ impl ListView {
         Ok(pushed)
     }
 
-    /// Gives an item another value. One that is not there is an error.
+    /// Replaces the value of an item. Fails if the item does not exist.
     pub fn set<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -303,8 +307,7 @@ impl ListView {
         rows.put(key, encode_home(&moved.unwrap_or(home), &value.into())?)
     }
 
-    /// Moves an item to where it will be the one at `index`. One that is not there is an error, and so is an index beyond
-    /// the end.
+    /// Moves an item so that it ends up at `index`. Fails if the item does not exist, or if `index` is out of range.
     pub fn move_to<W: WriteRows>(&self, rows: &mut W, id: ItemId, index: usize) -> Result<(), W::Error> {
         let whole = self.whole(rows)?;
         let others: Vec<&Placed> = whole.items.iter().filter(|placed| placed.item.id != id).collect();
@@ -316,8 +319,8 @@ impl ListView {
         self.put_moved(rows, id, &spot)
     }
 
-    /// A spot before the item at `index`. Where spots have become too long the items around it move, in their order, to a run of
-    /// new ones between neighbours that are further away; between both ends of the list there always is one.
+    /// A position before the item at `index`. If it would be too long, nearby items get new positions between more distant neighbours, in
+    /// the same order. The range grows until they fit, which they always do between the ends of the list.
     fn spot_at<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -350,14 +353,14 @@ impl ListView {
         rows.put(self.row(id, MOVED)?, payload)
     }
 
-    /// Removes an item as far as the writer sees it. Nothing is written for one that is not there.
+    /// Removes an item. A concurrent edit keeps it. Writes nothing for an item that does not exist.
     pub fn remove<W: WriteRows>(&self, rows: &mut W, id: ItemId) -> Result<(), W::Error> {
         let whole = self.whole(rows)?;
         rows.remove(self.row(id, VALUE)?)?;
         if whole.items.iter().any(|placed| placed.item.id == id && placed.is_moved) {
             rows.remove(self.row(id, MOVED)?)?;
         }
-        // Moves of what others removed meanwhile are left over, and nobody else misses them.
+        // Also remove the leftover moves of items that were removed concurrently.
         whole.strays.into_iter().try_for_each(|stray| rows.remove(stray))
     }
 }
@@ -373,7 +376,7 @@ impl List {
         self.write(|view, rows| view.push(rows, value))
     }
 
-    /// Gives an item another value; see [`ListView::set`].
+    /// Replaces the value of an item; see [`ListView::set`].
     pub fn set(&mut self, id: ItemId, value: impl Into<Value>) -> Result<(), DataError> {
         self.write(|view, rows| view.set(rows, id, value))
     }
@@ -398,12 +401,12 @@ impl List {
         self.items().into_iter().map(|item| item.value).collect()
     }
 
-    /// How many items there are.
+    /// The number of items.
     pub fn len(&self) -> usize {
         self.items().len()
     }
 
-    /// Whether there is none.
+    /// Whether the list is empty.
     pub fn is_empty(&self) -> bool {
         self.items().is_empty()
     }

@@ -1,13 +1,10 @@
 //! The append-only log.
 //!
-//! Problem: a record of what happened, written by many whose lines must not overwrite each other: event sourcing, chat,
-//! audit trails.
+//! Problem: many writers record events, and must not overwrite each other: event sourcing, chat, audit trails.
 //!
-//! Idea: a row for each entry, whose element is its *place*: when it was written, by whom, and a number that its author
-//! gives once. No two appends write the same row, so none overwrites another, and rows lie in the order of time: ranges
-//! and the tail are read without the rest. The order is that of (timestamp, author, number), which refines the order in
-//! which writers saw each other's entries, whatever the clocks say: an entry stands behind the last one that its writer saw, if need be
-//! a little later than it was written.
+//! Idea: each entry is a row whose element is its *place*: a timestamp, the author, and a number that the author uses only once. Appends
+//! never share a row, and rows sort by time, so a range or the tail can be read alone. The order is consistent with causality even if
+//! clocks are wrong. An entry always follows the last entry that its writer saw, and its timestamp is raised if necessary.
 //!
 //! | bytes of the element | meaning |
 //! |---|---|
@@ -15,18 +12,19 @@
 //! | 16 | replica id of the author |
 //! | 8, big endian | a seq of the author |
 //!
-//! An entry that was written offline comes in between others when it arrives, not behind them. Who needs the order of
-//! arrival watches the changes of the space.
+//! An entry that was written offline is sorted in by its time, not appended on arrival. For the order of arrival, watch the changes of the
+//! space.
 //!
-//! Concurrent cases: *append and append*, both, by time. *Append and trim*: a trim removes what its writer saw, so an entry
-//! that it had not seen stays, also one that is older. *A clone of a store appends under the id that it was copied with*:
-//! two entries may share a place; both are shown.
+//! Concurrent cases:
+//! * *Append and append*: both apply, ordered by time.
+//! * *Append and trim*: a trim removes only what its writer saw. A concurrent entry stays, even if it is older.
+//! * *A cloned store appends under the original's id*: two entries may share a place. Both are shown.
 //!
-//! This view neither changes an entry nor removes one but by a trim. That is a promise of the view, not of the space:
-//! whoever may write can put into any row, or remove it, and merging does as it is told.
+//! This view never changes an entry, and removes entries only by a trim. The space does not enforce that: any writer can overwrite or
+//! remove any row.
 //!
-//! An entry says by itself who wrote it and when ([`LogEntry::author`], [`LogEntry::time`]); the place is what its writer
-//! says of that, and a place that lies is a writer that lies.
+//! [`LogEntry::author`] comes from the entry's dot, and [`LogEntry::time`] is never later than its timestamp. The place is only the
+//! writer's claim.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -48,13 +46,13 @@ view!(
     LogView, LOG
 );
 
-/// A [`LogView`] that stands alone.
+/// A standalone [`LogView`].
 pub type Log = Standalone<LogView>;
 
 /// Bytes of a place.
 const PLACE: usize = 32;
 
-/// Where an entry stands in a log: places compare as entries are read.
+/// The position of an entry in a log. Places sort in reading order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Place {
     time: Timestamp,
@@ -62,16 +60,16 @@ pub struct Place {
 }
 
 impl Place {
-    /// Behind all entries.
+    /// A place after all entries.
     pub const END: Self =
         Self { time: Timestamp(u64::MAX), name: Dot::new(ReplicaId::from_u128(u128::MAX), u64::MAX) };
 
-    /// Before all that was written at `time` or later.
+    /// A place before all entries written at `time` or later.
     pub const fn at(time: Timestamp) -> Self {
         Self { time, name: Dot::new(ReplicaId::from_u128(0), 0) }
     }
 
-    /// What its author called the entry that was first written there: one that comes back after it was trimmed keeps its place.
+    /// The dot under which the entry was first written. An entry that is restored after a trim keeps its place.
     pub const fn name(&self) -> Dot {
         self.name
     }
@@ -106,16 +104,16 @@ impl FromStr for Place {
     }
 }
 
-/// A line of a log.
+/// An entry of a log.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LogEntry {
-    /// Where it stands.
+    /// Its position in the log.
     pub place: Place,
-    /// Who wrote it.
+    /// The replica that wrote it.
     pub author: ReplicaId,
-    /// When, by the author's hybrid clock.
+    /// The time by the author's hybrid clock.
     pub time: Timestamp,
-    /// What it says.
+    /// Its value.
     pub value: Value,
 }
 
@@ -131,7 +129,7 @@ fn entries<'a>(key: &RowKey, live: &'a [Entry]) -> impl DoubleEndedIterator<Item
 }
 
 impl LogView {
-    /// Visits, in order, the entries that a version had seen, as far as they were not trimmed since.
+    /// Visits, in order, the entries that `version` contains and that were not trimmed since.
     pub fn visit_at<R: ReadRows>(
         &self,
         rows: &R,
@@ -145,7 +143,7 @@ impl LogView {
         })
     }
 
-    /// Adds an entry at the end, as its writer sees it; says where.
+    /// Appends an entry after all entries that the writer sees, and returns its place.
     pub fn append<W: WriteRows>(&self, rows: &mut W, value: impl Into<Value>) -> Result<Place, W::Error> {
         let payload = rows_of::payload_of(&value.into())?;
         let mut place = Place { time: rows.time(), name: rows.fresh() };
@@ -154,7 +152,7 @@ impl LogView {
             last = Place::from_bytes(key.element());
             if last.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })?;
-        // A clock that is minutes behind is not put forward so far.
+        // The hybrid clock is clamped, so it can be behind the last entry.
         if let Some(last) = last.filter(|last| *last >= place) {
             place.time = Timestamp(last.time.0.saturating_add(1));
         }
@@ -173,7 +171,7 @@ impl LogView {
         Ok(is_free)
     }
 
-    /// Visits entries from a place on, or all, in order, until the visitor breaks.
+    /// Visits the entries in order, from `from` or the start, until the visitor breaks.
     pub fn visit<R: ReadRows>(
         &self,
         rows: &R,
@@ -184,7 +182,7 @@ impl LogView {
         rows.scan(&self.0, &from, &mut |key, live| entries(key, live).try_for_each(&mut visitor))
     }
 
-    /// Visits entries before a place, or all, the last one first, until the visitor breaks.
+    /// Visits the entries in reverse, from before `before` or the end, until the visitor breaks.
     pub fn visit_back<R: ReadRows>(
         &self,
         rows: &R,
@@ -196,7 +194,7 @@ impl LogView {
         rows.scan_back(&self.0, end, &mut |key, live| entries(key, live).rev().try_for_each(&mut visitor))
     }
 
-    /// The last entries, in order; reads no others.
+    /// The last `most` entries, in order. Reads no other entries.
     pub fn tail<R: ReadRows>(&self, rows: &R, most: usize) -> Result<Vec<LogEntry>, R::Error> {
         let mut tail = Vec::new();
         if most > 0 {
@@ -209,7 +207,7 @@ impl LogView {
         Ok(tail)
     }
 
-    /// What all entries come to, in order.
+    /// Folds all entries in order.
     pub fn fold<R: ReadRows, T>(
         &self,
         rows: &R,
@@ -221,21 +219,21 @@ impl LogView {
             sum = sum.take().map(|sum| step(sum, entry));
             ControlFlow::Continue(())
         })?;
-        Ok(sum.expect("each step gives it back"))
+        Ok(sum.expect("each step puts the sum back"))
     }
 
-    /// How many entries there are. Reads all of them.
+    /// The number of entries. Reads the whole log.
     pub fn len<R: ReadRows>(&self, rows: &R) -> Result<usize, R::Error> {
         self.fold(rows, 0, |count, _| count + 1)
     }
 
-    /// Whether there is none.
+    /// Whether the log is empty.
     pub fn is_empty<R: ReadRows>(&self, rows: &R) -> Result<bool, R::Error> {
         Ok(self.tail(rows, 1)?.is_empty())
     }
 
-    /// Removes entries before a place, the oldest first and at most so many, as far as the writer sees them: retention.
-    /// Says how many rows went; a transaction has room for some thousands, so do it again until there is nothing left.
+    /// Removes up to `most` entries before a place, oldest first, and returns the number of removed rows. A transaction holds a few
+    /// thousand removals, so repeat the call until it returns 0.
     pub fn trim<W: WriteRows>(&self, rows: &mut W, before: &Place, most: usize) -> Result<usize, W::Error> {
         let (end, mut old) = (before.to_bytes(), Vec::new());
         if most > 0 {
@@ -274,12 +272,12 @@ impl Log {
         self.write(|view, rows| view.trim(rows, before, most))
     }
 
-    /// How many entries there are.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.view().len(self.rows()).expect("a whole log can be read")
     }
 
-    /// Whether there is none.
+    /// Whether the log is empty.
     pub fn is_empty(&self) -> bool {
         self.view().is_empty(self.rows()).expect("a whole log can be read")
     }
@@ -297,14 +295,14 @@ mod tests {
     }
 
     #[test]
-    fn entries_stand_in_the_order_in_which_they_were_seen_with_who_and_when() {
+    fn entries_are_in_causal_order_with_author_and_time() {
         let mut a = Log::new(A);
         a.append("one").unwrap();
         let mut b = a.fork(B);
         b.append("two").unwrap();
         a.merge(&b);
         let place = a.append("three").unwrap();
-        // Several in one transaction, in their order.
+        // Appends in one transaction keep their order.
         a.write(|view, rows| {
             view.append(rows, "four")?;
             view.append(rows, "five").map(drop)
@@ -331,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trim_takes_the_oldest_that_its_writer_saw() {
+    fn a_trim_removes_the_oldest_entries_that_it_saw() {
         let mut a = Log::new(A);
         for text in ["1", "2", "3"] {
             a.append(text).unwrap();
@@ -347,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_given_once_also_when_what_it_named_was_dropped() {
+    fn the_place_of_a_dropped_entry_is_not_reused() {
         let mut a = Log::new(A);
         let places = a.write(|view, rows| {
             let dropped = view.append(rows, "dropped")?;

@@ -1,35 +1,34 @@
 //! Data types: views over rows.
 //!
-//! A *view* knows how one kind of object lies in rows and what its rows mean; it holds nothing but the object's address.
-//! The merge rule below knows no view (an old replica relays types that it has never heard of), and no view merges: it
-//! reads what is live, and it replaces or removes rows, which kills what was live there. All that a view can decide is
-//! which rows a change touches and how several live entries of one row, left by concurrent writes, read as one.
+//! A *view* defines how one kind of object is stored in rows. It holds only the object's address. The merge rule is independent of views,
+//! so an old replica can relay types that it does not know. A view never merges. It reads live entries, and replaces or removes rows, which
+//! kills their entries. A view decides only which rows a change touches, and how concurrent entries of one row are read.
 //!
 //! | type | element | payload | reads as | concurrent update and removal |
 //! |---|---|---|---|---|
 //! | [`GCounterView`] | replica id | running total | the sum | the update brings its writer's total back |
-//! | [`PnCounterView`] | replica id | running totals up and down | the sum | `reset` takes away what it saw, nothing else |
+//! | [`PnCounterView`] | replica id | running totals up and down | the sum | `reset` subtracts only what it saw |
 //! | [`OrSetView`] | the element | | elements with a live entry | add wins |
 //! | [`LwwMapView`] | the key | value | the newest value of each key | put wins |
 //! | [`LwwRegisterView`] | | value | the newest value | put wins |
 //! | [`MvRegisterView`] | | value | all concurrent values | put wins |
 //! | [`FlagView`] | | true or false | true if any entry is | enable wins |
 //! | [`BoundedCounterView`] | replica id, or two | running totals up and down, or given | the sum, never below 0 | nothing is removed |
-//! | [`ListView`] | name of the item | value and place; place after a move | items in order | an edit wins, a move does not |
-//! | [`LogView`] | time, author, number | value | entries in order | nothing is updated; what a removal saw goes |
-//! | [`QueueView`] | priority, time, name; the same and 0 | value; stage of the job | jobs in the order in which they are to be done | done wins |
+//! | [`ListView`] | item id | value and position; position after a move | items in order | an edit wins, a move does not |
+//! | [`LogView`] | time, author, number | value | entries in order | no updates; a trim removes what it saw |
+//! | [`QueueView`] | priority, time, name; the same and 0 | value; stage of the job | jobs in processing order | completion wins |
 //! | `document::DocumentView` | hash of a change | an Automerge change | JSON and text | Automerge's rules |
-//! | [`OnceView`] | hash of a key | | keys of acts that are done | a try beats forgetting |
+//! | [`OnceView`] | hash of a key | | keys of completed actions | an attempt beats forgetting |
 //!
-//! *Newest* is the largest (timestamp, dot) among entries that no write has seen; a write that has seen another always
-//! beats it, whatever the clocks say.
+//! *Newest* means the largest (timestamp, dot) among concurrent entries. A write that has seen another always beats it, regardless of the
+//! clocks.
 //!
 //! Views work on anything that implements [`ReadRows`](crate::row::ReadRows) and [`WriteRows`](crate::row::WriteRows): a
 //! transaction of the engine, a [`Draft`], or the rows inside a [`Standalone`] value such as [`OrSet`], which needs no
 //! engine at all.
 //!
-//! **Payloads that do not decode** come from a newer version or from a hostile writer. Reads skip them, as if the entry
-//! were not there, and never panic; they are still stored, merged and relayed, and a write to the row replaces them.
+//! **Payloads that do not decode** come from a newer version or from a hostile writer. Reads skip them and never panic. They are still
+//! stored, merged and relayed, and a write to the row replaces them.
 //!
 //! Sources: Shapiro, Preguiça, Baquero, Zawirski, A comprehensive study of convergent and commutative replicated data
 //! types (INRIA RR-7506, 2011), for the types; Almeida, Shoker, Baquero, Delta state replicated data types (arXiv

@@ -1,27 +1,28 @@
-//! Acts that count once, however often they are repeated, also by replicas that have not met.
+//! Idempotent actions: they take effect once, even if disconnected replicas repeat them.
 //!
-//! Problem: a device commits a change and dies before it can say so. Whoever asked asks again, there or elsewhere, and the
-//! change is to count once. Two replicas that are apart cannot know of each other's try.
+//! Problem: a device commits a change and crashes before it can reply. The client retries, on that device or another, and the change must
+//! apply once. Disconnected replicas cannot know of each other's attempts.
 //!
-//! Idea: the act has a *key*, chosen by whoever asks and the same at each try. A record says that it was done: whoever sees
-//! the record does nothing. And what it writes lies in rows whose names follow from the key, so that two tries apart are two
-//! entries of one row, and a row is read once. Most types need nothing for that: a map, a set, a register, a flag name their
-//! rows by what is written. A counter gets a row for each key; a list takes the name of the item from the key.
+//! Idea: the client gives the action a *key* that is the same for each attempt. A record marks the key as done, and a replica that sees the
+//! record does nothing. The action writes rows that are derived from the key. So concurrent attempts become entries of one row, which is
+//! read once. Maps, sets, registers and flags need nothing extra, because repeating a write touches the same row. A counter uses one row
+//! for each key, and a list derives the item id from the key.
 //!
 //! | row | element | payload |
 //! |---|---|---|
-//! | record: kind 12, path `once`, or `react` for what reactions did | 20 bytes: hash of the key | none, or a note such as a hash of the acts |
+//! | record: kind 12, path `once`, or `react` for reactions | 20 bytes: hash of the key | none, or a note such as a hash of the actions |
 //! | counter | 20 bytes: hash of the key and a number | what was added (canonical varint, zigzag); 0 once a reset has seen it |
 //!
-//! Concurrent cases of a counter. *Try and try*: they count once; if they differ, the newest. *Try and reset*: a reset leaves
-//! a 0 in each row that it saw, and a row with a 0 counts for nothing: what it took away stays away, also when a try that it
-//! had not seen arrives later. *Try and clear*: a try that the clear had not seen counts.
+//! Concurrent cases of a counter:
+//! * *Attempt and attempt*: they count once. If they differ, the newest wins.
+//! * *Attempt and reset*: a reset writes 0 to each row that it saw, and a row with a 0 adds nothing. A concurrent attempt for the same key
+//!   does not restore the amount.
+//! * *Attempt and clear*: an attempt that the clear had not seen counts.
 //!
-//! **Keys are forgotten** after a time that the app chooses ([`OnceView::forget`], [`PnCounterView::forget_once`]); a try
-//! that comes or arrives later counts again, as with every record of keys. What an own try has counted goes into the own
-//! running total then. Only who wrote the try that counts does so: two that did it apart would count it twice. So the rows of
-//! a device that is gone stay, some 100 bytes each, until the counter is reset and what the reset left is forgotten. A reset
-//! that is concurrent to the forgetting does not take away what was forgotten.
+//! **Keys are forgotten** after a time that the app chooses ([`OnceView::forget`], [`PnCounterView::forget_once`]). A later attempt counts
+//! again, as with any idempotency key. Forgetting moves the amount into the writer's running total. Only the author of the winning attempt
+//! does this, because two replicas would count it twice. So the rows of a lost device stay, at about 100 bytes each, until the counter is
+//! reset and those keys are forgotten. A concurrent reset does not subtract a forgotten amount.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
@@ -35,14 +36,14 @@ use crate::id::{domain, hash};
 use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows};
 
 view!(
-    /// Which keys were used. See the [module page](crate::crdt).
+    /// The idempotency keys that were used. See the [module page](crate::crdt).
     OnceView, ONCE
 );
 
-/// Bytes of a hash in an element: no other element of a counter has so many.
+/// Bytes of a hash in an element. No other element of a counter has this length.
 const HASH: usize = 20;
 
-/// Names what an act writes: the same at each try.
+/// An idempotency key. It identifies an action, and is the same for each attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OnceKey([u8; 32]);
 
@@ -52,18 +53,18 @@ impl OnceKey {
         Self(hash(domain::ONCE, &[key.as_bytes()]))
     }
 
-    /// For the act number `number` of several under one key.
+    /// The key of action `number` among several actions under this key.
     #[must_use]
     pub fn act(&self, number: u64) -> Self {
         Self(hash(domain::ONCE, &[&self.0, &number.to_be_bytes()]))
     }
 
-    /// Whether a row of a counter is that of a key.
+    /// Whether a row of a counter belongs to a key.
     pub fn names(row: &RowKey) -> bool {
         row.element().len() == HASH
     }
 
-    /// The beginning of its hash.
+    /// The first `N` bytes of the hash.
     pub(super) fn cut<const N: usize>(&self) -> [u8; N] {
         crate::id::cut(&self.0)
     }
@@ -74,12 +75,12 @@ impl OnceKey {
 }
 
 impl OnceView {
-    /// Where the records of a space lie.
+    /// The view of a space's key records.
     pub fn of_space() -> Result<Self, KeyError> {
         Self::at("once")
     }
 
-    /// Records that the act of a key is done; `false` if it is recorded already.
+    /// Records a key as done. Returns `false` if it was already recorded.
     pub fn begin<W: WriteRows>(&self, rows: &mut W, key: &OnceKey) -> Result<bool, W::Error> {
         let row = key.row(&self.0)?;
         let is_first = rows.entries(&row)?.is_empty();
@@ -94,7 +95,7 @@ impl OnceView {
         key.row(&self.0)
     }
 
-    /// How many keys are recorded. Reads all of them.
+    /// The number of recorded keys. Reads all of them.
     pub fn len<R: ReadRows>(&self, rows: &R) -> Result<usize, R::Error> {
         let mut count = 0;
         rows.scan(&self.0, &[], &mut |_, _| {
@@ -104,12 +105,12 @@ impl OnceView {
         Ok(count)
     }
 
-    /// Whether none is. Reads all of them.
+    /// Whether no key is recorded. Reads all records.
     pub fn is_empty<R: ReadRows>(&self, rows: &R) -> Result<bool, R::Error> {
         Ok(self.len(rows)? == 0)
     }
 
-    /// Forgets at most so many keys that were used before a time. Says how many.
+    /// Forgets up to `most` keys that were used before a time, and returns their number.
     pub fn forget<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -123,7 +124,7 @@ impl OnceView {
     }
 }
 
-/// Rows all of whose entries are older than a time, and that are `wanted`.
+/// Up to `most` `wanted` rows whose entries are all older than `before`, with their amounts.
 fn old_rows<R: ReadRows>(
     object: &Object,
     rows: &R,
@@ -145,19 +146,19 @@ fn old_rows<R: ReadRows>(
     Ok(old)
 }
 
-/// The try that counts: the newest that can be read.
+/// The winning attempt: the newest that decodes.
 fn counting(entries: &[Entry]) -> Option<(&Entry, i64)> {
     let readable = entries.iter().filter_map(|entry| Some((entry, codec::decode(&entry.payload).ok()?)));
     readable.max_by_key(|(entry, _)| entry.rank())
 }
 
-/// What a key adds: nothing once a reset has seen it.
+/// The amount of a key. It is 0 once a reset has seen the key.
 fn amount(entries: &[Entry]) -> Option<i64> {
     let is_reset = |entry: &Entry| codec::decode(&entry.payload) == Ok(0_i64);
     if entries.iter().any(is_reset) { Some(0) } else { counting(entries).map(|(_, amount)| amount) }
 }
 
-/// What a row of a counter adds, if it is that of a key.
+/// The amount in a row of a counter, if the row belongs to a key.
 pub(super) fn keyed(element: &[u8], entries: &[Entry]) -> Option<i64> {
     if element.len() == HASH { amount(entries) } else { None }
 }
@@ -167,8 +168,7 @@ pub(super) fn payload(amount: i64) -> Payload {
 }
 
 impl PnCounterView {
-    /// Adds `n` under a key: at most once, whoever adds under it. Says whether it is added now; `false` when this key has
-    /// been used as far as the writer sees, and for 0.
+    /// Adds `n` at most once for a key, across all replicas. Returns `false` if the writer sees the key as used, or if `n` is 0.
     pub fn add_once<W: WriteRows>(&self, rows: &mut W, key: &OnceKey, n: i64) -> Result<bool, W::Error> {
         let row = key.row(self.object())?;
         if n == 0 || amount(&rows.entries(&row)?).is_some() {
@@ -178,14 +178,14 @@ impl PnCounterView {
         Ok(true)
     }
 
-    /// Takes away what was added under keys, as far as the writer sees.
+    /// Resets the amounts of all keys that the writer sees.
     pub(super) fn reset_once<W: WriteRows>(&self, rows: &mut W) -> Result<(), W::Error> {
         let counting = self.counting_rows(rows, usize::MAX)?;
         counting.into_iter().try_for_each(|row| rows.put(row, payload(0)))
     }
 
-    /// Takes away what was added under `most` keys, if there are more than that. Whoever repeats this in transactions of their own
-    /// until it says `false` can [reset](PnCounterView::reset) the counter, however many keys it has.
+    /// Resets `most` keys if the counter has more than that, and returns whether it did. Repeat this in separate transactions until it
+    /// returns `false`. Then [`reset`](PnCounterView::reset) fits into one transaction.
     pub fn reset_surplus<W: WriteRows>(&self, rows: &mut W, most: usize) -> Result<bool, W::Error> {
         let mut counting = self.counting_rows(rows, most.saturating_add(1))?;
         let is_surplus = counting.len() > most;
@@ -196,7 +196,7 @@ impl PnCounterView {
         Ok(is_surplus)
     }
 
-    /// At most so many rows of keys that no reset has seen.
+    /// Up to `most` rows of keys that were not reset.
     fn counting_rows<R: ReadRows>(&self, rows: &R, most: usize) -> Result<Vec<RowKey>, R::Error> {
         let mut counting = Vec::new();
         rows.scan(self.object(), &[], &mut |row, entries| {
@@ -208,8 +208,8 @@ impl PnCounterView {
         Ok(counting)
     }
 
-    /// Forgets at most so many keys that were used before a time, and keeps what they have counted: those whose counting
-    /// try the writer has written, and those that a reset took away. Says how many.
+    /// Forgets up to `most` keys that were used before a time, without changing the value, and returns their number. It forgets only keys
+    /// that were reset, or whose winning attempt is the writer's.
     pub fn forget_once<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn tries_that_have_not_met_count_once_and_the_newest_decides() {
+    fn concurrent_attempts_count_once_and_the_newest_wins() {
         let mut a = PnCounter::new(A);
         a.add(1).unwrap();
         let mut b = a.fork(B);
@@ -261,7 +261,7 @@ mod tests {
         b.merge(&a);
         assert_eq!((a.value(), b.value()), (4, 4));
         assert!(!add(&mut a, "order-18", -2));
-        // Two that say different things under one key: the later one, everywhere.
+        // With different amounts under one key, the later one wins everywhere.
         assert!(add(&mut a, "odd", 100) && add(&mut b, "odd", 1000));
         a.merge(&b);
         b.merge(&a);
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_reset_took_away_stays_away_when_another_try_arrives() {
+    fn a_concurrent_attempt_does_not_undo_a_reset() {
         let mut a = PnCounter::new(A);
         let mut b = a.fork(B);
         add(&mut a, "order-17", 5);
@@ -284,13 +284,13 @@ mod tests {
         a.reset().unwrap();
         b.merge(&a);
         assert_eq!((a.value(), b.value()), (0, 0));
-        assert_eq!(forget(&mut b, LATER), 2, "what resets left is anybody's to forget");
+        assert_eq!(forget(&mut b, LATER), 2, "any replica may forget keys that were reset");
         a.merge(&b);
         assert_eq!((a.value(), a.rows().iter().count()), (0, 0));
     }
 
     #[test]
-    fn who_wrote_the_try_that_counts_forgets_it_and_the_number_stays() {
+    fn the_author_forgets_a_key_and_the_value_stays() {
         let mut a = PnCounter::new(A);
         add(&mut a, "order-17", 5);
         add(&mut a, "order-18", -7);
@@ -303,11 +303,11 @@ mod tests {
         a.merge(&b);
         b.merge(&a);
         assert_eq!((a.value(), b.value(), a.rows().iter().count()), (2, 2, 2));
-        // Forgotten is forgotten: this one counts again.
+        // A forgotten key counts again.
         assert!(add(&mut a, "order-17", 5));
         assert_eq!(a.value(), 7);
         a.reset().unwrap();
-        assert_eq!(a.value(), 0, "what went into a total is reset like the rest of it");
+        assert_eq!(a.value(), 0, "a reset covers amounts that moved into a total");
     }
 
     #[test]

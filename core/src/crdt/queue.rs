@@ -1,27 +1,29 @@
 //! The work queue.
 //!
-//! Problem: work that somebody must do some time: mails written without a connection, calls to a service that is down. Many
-//! devices could do it and one should, any of them may die in the middle, and no server says who has what.
+//! Problem: some work must be done eventually, such as mail written offline or calls to a service that is down. Many devices could do it
+//! and one should. Any device may crash midway, and no server assigns the work.
 //!
-//! Idea: a job is a row that is written once and removed when it is done, so whoever has done it ends it for everybody,
-//! whatever others have made of it meanwhile. What is being done about it lies in a second row beside it, its *state*: who
-//! has claimed it and for how long, when it is to be tried again, or that it was given up.
+//! Idea: a job is a row that is written once and removed on completion. So completing a job ends it on every replica, regardless of
+//! concurrent changes. A second row holds the job's *state*: a claim and its lease, a retry time, or a dead-letter mark.
 //!
 //! | row | element | payload |
 //! |---|---|---|
 //! | job | priority (1 byte, the most urgent first), milliseconds since 1970 (8, big endian), name (24) | the value |
-//! | state | the same, and 0 | stage, tries, what went wrong (codec) |
+//! | state | the same, and 0 | stage, tries, last error (codec) |
 //!
-//! Rows lie in the order in which jobs are to be done. The name is a dot that its author gives once, or follows from a
-//! [key](OnceKey): then the time is 0, and two pushes apart are one job. A job may have a time to live; its state has the same.
+//! Rows sort in processing order. The name is a fresh dot of the author, or is derived from a [key](OnceKey). With a key the time is 0, so
+//! concurrent pushes create one job. A job may have a time to live, which its state shares.
 //!
-//! Concurrent cases. *Done, and anything else*: done. A state that somebody wrote of it meanwhile is left over, means nothing,
-//! and goes with the next [`QueueView::sweep`]. *Claim and claim*: both do it, and the newer claim shows: that is what happens
-//! in a partition, and why effects that must count once need a key ([`super::OnceView`]). *Claim, and put off or given up*: claimed,
-//! for somebody is at it. *Put off and given up*: put off.
+//! Concurrent cases:
+//! * *Completion and anything else*: completion wins. A concurrent state row is left over and ignored, until [`QueueView::sweep`] removes
+//!   it.
+//! * *Claim and claim*: both workers do the job, and the newer claim is shown. This happens in a partition, so effects that must apply once
+//!   need a key ([`super::OnceView`]).
+//! * *Claim, and retry or dead letter*: the claim wins, because a worker is active.
+//! * *Retry and dead letter*: the retry wins.
 //!
-//! **Whether a claim has lapsed is no question for this view**: it has no clock that others share. A claim says how long it
-//! lasts, and its writer writes it again before that; whoever has watched one for so long without a change may claim the job.
+//! **This view does not decide whether a claim has lapsed**, because replicas share no clock. A claim states its lease, and the worker
+//! renews it in time. A worker that sees a claim unchanged for a whole lease may claim the job.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -46,17 +48,17 @@ view!(
     QueueView, QUEUE
 );
 
-/// A [`QueueView`] that stands alone.
+/// A standalone [`QueueView`].
 pub type Queue = Standalone<QueueView>;
 
-/// Bytes of a job's name.
+/// Bytes of a job id.
 const NAME: usize = 33;
-/// What a state adds to the element of its job.
+/// The byte that a state row appends to the element of its job.
 const STATE: u8 = 0;
-/// Letters of what went wrong that are kept, at most.
+/// Maximum number of characters kept of an error message.
 const TROUBLE: usize = 256;
 
-/// Names a job for life. Ids compare as jobs are to be done.
+/// The permanent id of a job. Ids sort in processing order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct JobId([u8; NAME]);
 
@@ -75,7 +77,7 @@ impl JobId {
         Self::new(priority, 0, key.cut())
     }
 
-    /// How urgent it is: of two jobs the one with the higher priority goes first. 0 unless it was said.
+    /// The priority of the job. Higher priorities go first, and the default is 0.
     pub const fn priority(&self) -> i8 {
         !(self.0[0] ^ 0x80).cast_signed()
     }
@@ -90,7 +92,7 @@ impl JobId {
         bytes.try_into().ok().map(Self)
     }
 
-    /// The job that a row of a queue is about, and whether the row is its state.
+    /// The job that a row belongs to, and whether the row is its state.
     pub fn of(row: &RowKey) -> Option<(Self, bool)> {
         let (name, rest) = row.element().split_at_checked(NAME)?;
         Some((Self::from_bytes(name)?, rest == [STATE])).filter(|(_, is_state)| *is_state || rest.is_empty())
@@ -118,61 +120,61 @@ impl FromStr for JobId {
     }
 }
 
-/// How a job is to be done. The default is now, in its turn, and whenever it comes to it.
+/// The options of a job. The default is priority 0, no delay and no expiry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Terms {
-    /// Jobs with a higher one go first.
+    /// Jobs with a higher priority go first.
     pub priority: i8,
-    /// Not before so long from now, by the clocks of writer and worker.
+    /// The time until the job may start, measured by the clocks of the writer and the worker.
     pub delay: Duration,
-    /// Not at all after so long from now: it goes by itself then.
+    /// The time after which the job expires and is removed.
     pub time_to_live: Option<Duration>,
 }
 
-/// Where a job stands.
+/// The stage of a job.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Stage {
-    /// It was given up: a dead letter, until somebody revives or removes it.
+    /// The job was given up. It stays as a dead letter until it is revived or removed.
     Dead,
-    /// Whoever comes may do it, from this time on: milliseconds since 1970, 0 for at once.
+    /// Any worker may claim the job from this time on, in milliseconds since 1970. 0 means immediately.
     Open(u64),
-    /// Somebody is doing it.
+    /// A worker has claimed the job.
     Claimed(Claim),
 }
 
-/// Who does a job, and for how long that is to be believed.
+/// A worker's lease on a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Claim {
-    /// Names it.
+    /// The id of the claim.
     pub name: Dot,
-    /// Milliseconds that it lasts after it was written last.
+    /// The duration of the lease after its last renewal, in milliseconds.
     pub lease_ms: u64,
 }
 
-/// A job, and what has become of it so far.
+/// A job with its current state.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Job {
-    /// Its name.
+    /// The id of the job.
     pub id: JobId,
-    /// What is to be done.
+    /// The description of the work.
     pub value: Value,
-    /// Who wants it done.
+    /// The replica that pushed the job.
     pub author: ReplicaId,
     /// When it was pushed, by the author's clock.
     pub time: Timestamp,
-    /// When it goes by itself, if it does, in milliseconds since 1970.
+    /// When the job expires, if ever, in milliseconds since 1970.
     pub expires: Option<u64>,
-    /// Where it stands.
+    /// The current stage.
     pub stage: Stage,
     /// How often it was claimed.
     pub tries: u32,
-    /// What went wrong last, in words.
+    /// The last error message.
     pub trouble: Option<String>,
-    /// When the stage was written, and by whom: of a claim each time that it is renewed.
+    /// The time and author of the last write of the stage. Renewing a claim updates it.
     pub since: Option<(Timestamp, ReplicaId)>,
 }
 
-/// What a row of a state says.
+/// The payload of a state row.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 struct State {
     stage: Stage,
@@ -181,7 +183,7 @@ struct State {
 }
 
 impl State {
-    /// Which of several counts: somebody who is at it, then what is to be tried again.
+    /// The precedence among concurrent states: a claim, then a retry, then a dead letter.
     const fn weight(&self) -> u8 {
         match self.stage {
             Stage::Dead => 0,
@@ -192,7 +194,7 @@ impl State {
 }
 
 impl Job {
-    /// The job in a row; none if its value cannot be read.
+    /// Decodes a job row. `None` if its value does not decode.
     fn read(id: JobId, entries: &[Entry]) -> Option<Self> {
         let newest = rows_of::newest(entries)?;
         Some(Self {
@@ -208,7 +210,7 @@ impl Job {
         })
     }
 
-    /// The same with what the row of its state says.
+    /// Applies the entries of the job's state row.
     fn with_state(mut self, entries: &[Entry]) -> Self {
         let readable = entries.iter().filter_map(|entry| {
             let state: State = codec::decode(entry.payload.value()).ok()?;
@@ -227,7 +229,7 @@ impl Job {
         self
     }
 
-    /// The claim on it, if somebody has one.
+    /// The current claim, if any.
     pub const fn claim(&self) -> Option<&Claim> {
         match &self.stage {
             Stage::Claimed(claim) => Some(claim),
@@ -236,10 +238,10 @@ impl Job {
     }
 }
 
-/// What a walk through the rows of a queue meets.
+/// An item found by a scan of a queue.
 enum Met {
     Job(Job),
-    /// The state of a job that is gone.
+    /// The leftover state of a removed job.
     Stray(RowKey),
 }
 
@@ -264,8 +266,8 @@ impl QueueView {
         Ok(id)
     }
 
-    /// Adds a job under a key: one job, whoever adds it, as long as the priority is the same. A push that had not seen that the
-    /// job was done brings it back, so record the key as done too: [`super::OnceView::begin`].
+    /// Adds a job at most once for a key and priority, across all replicas. A push that has not seen the job's completion restores it, so
+    /// also record the key with [`super::OnceView::begin`].
     pub fn push_once<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -275,7 +277,7 @@ impl QueueView {
     ) -> Result<JobId, W::Error> {
         let id = JobId::of_key(key, terms.priority);
         if rows.entries(&self.job_row(&id)?)?.is_empty() {
-            // Of an earlier job under this key.
+            // Remove the leftover state of an earlier job with this key.
             rows.remove(self.state_row(&id)?)?;
             self.put(rows, &id, &value.into(), terms)?;
         }
@@ -328,7 +330,7 @@ impl QueueView {
         expires: Option<u64>,
         state: &State,
     ) -> Result<(), W::Error> {
-        let payload = Payload::new(codec::encode(state)).expect("what went wrong is kept short");
+        let payload = Payload::new(codec::encode(state)).expect("the error message is truncated");
         let payload = expires.and_then(|millis| payload.until(millis)).unwrap_or(payload);
         rows.put(self.state_row(id)?, payload)
     }
@@ -339,7 +341,7 @@ impl QueueView {
         Ok(Some(job.with_state(&rows.entries(&self.state_row(id)?)?)))
     }
 
-    /// Visits the jobs in the order in which they are to be done, until the visitor breaks.
+    /// Visits the jobs in processing order, until the visitor breaks.
     pub fn visit<R: ReadRows>(
         &self,
         rows: &R,
@@ -356,7 +358,7 @@ impl QueueView {
         rows: &R,
         mut visit: impl FnMut(Met) -> ControlFlow<()>,
     ) -> Result<(), R::Error> {
-        // A job waits for the row behind it, which may be its state. One that cannot be read has a state all the same.
+        // Hold each job until the next row, which may be its state. The state of an undecodable job is not a leftover.
         let mut last: Option<(JobId, Option<Job>)> = None;
         let mut flow = ControlFlow::Continue(());
         rows.scan(&self.0, &[], &mut |key, entries| {
@@ -374,7 +376,7 @@ impl QueueView {
                         flow
                     }
                 }
-                // Of a version to come.
+                // A row from a future version.
                 (None, before) => {
                     last = before;
                     ControlFlow::Continue(())
@@ -385,13 +387,13 @@ impl QueueView {
         if flow.is_continue()
             && let Some((_, Some(job))) = last
         {
-            // It was the last one either way.
+            // This is the last job, so the visitor's result does not matter.
             let _ = visit(Met::Job(job));
         }
         Ok(())
     }
 
-    /// How many jobs there are, whatever has become of them. Reads all of them.
+    /// The number of jobs in any stage. Reads all of them.
     pub fn len<R: ReadRows>(&self, rows: &R) -> Result<usize, R::Error> {
         let mut count = 0;
         self.visit(rows, |_| {
@@ -401,7 +403,7 @@ impl QueueView {
         Ok(count)
     }
 
-    /// Whether there is none.
+    /// Whether the queue is empty.
     pub fn is_empty<R: ReadRows>(&self, rows: &R) -> Result<bool, R::Error> {
         let mut is_empty = true;
         self.visit(rows, |_| {
@@ -411,7 +413,7 @@ impl QueueView {
         Ok(is_empty)
     }
 
-    /// Claims a job for so long, whoever has it: who may is for the caller to know. `None` when it is not there any more.
+    /// Claims a job for `lease`, replacing any existing claim. The caller must check that it may. `None` if the job is gone.
     pub fn claim<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -426,7 +428,7 @@ impl QueueView {
         Ok(Some(claim))
     }
 
-    /// Writes a claim again, so that it lasts as long once more. `false` when somebody else has the job, or it is gone.
+    /// Renews a claim for another lease. Returns `false` if another worker has the job, or the job is gone.
     pub fn renew<W: WriteRows>(&self, rows: &mut W, id: &JobId, claim: &Claim) -> Result<bool, W::Error> {
         let Some(job) = self.claimed(rows, id, Some(claim))? else { return Ok(false) };
         let state = State { stage: Stage::Claimed(*claim), tries: job.tries, trouble: job.trouble };
@@ -434,18 +436,18 @@ impl QueueView {
         Ok(true)
     }
 
-    /// The job is done: it goes, for everybody. `false` when it is gone already.
+    /// Completes a job and removes it on all replicas. Returns `false` if it was already gone.
     pub fn ack<W: WriteRows>(&self, rows: &mut W, id: &JobId) -> Result<bool, W::Error> {
         let row = self.job_row(id)?;
         let is_there = !rows.entries(&row)?.is_empty();
         rows.remove(row)?;
-        // Also what is left over where somebody else was done before.
+        // Also remove a leftover state, in case another worker finished first.
         rows.remove(self.state_row(id)?)?;
         Ok(is_there)
     }
 
-    /// It did not work: anybody may try again after a while. With a claim only whoever still has it says so; `false` when
-    /// somebody else has the job, or it is gone.
+    /// Reports a failure. Any worker may retry after `delay`. Returns `false` if the job is gone, or if `claim` is given and is no longer
+    /// the current claim.
     pub fn nack<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -458,7 +460,7 @@ impl QueueView {
         self.end(rows, id, claim, Stage::Open(until), trouble)
     }
 
-    /// It will not work: it is kept as a dead letter. As for the claim see [`QueueView::nack`].
+    /// Gives up on a job and keeps it as a dead letter. `claim` is checked as in [`QueueView::nack`].
     pub fn bury<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -486,7 +488,7 @@ impl QueueView {
         Ok(true)
     }
 
-    /// The job, unless its claim is another one.
+    /// The job, unless `claim` is given and is not its current claim.
     fn claimed<R: ReadRows>(
         &self,
         rows: &R,
@@ -498,8 +500,7 @@ impl QueueView {
         Ok(self.get(rows, id)?.filter(is_its))
     }
 
-    /// The job is as it was when it was pushed: a dead letter is tried again, a claim means nothing any more. `false` when it is
-    /// gone.
+    /// Resets the state of a job: a dead letter is retried, and a claim is dropped. Returns `false` if the job is gone.
     pub fn revive<W: WriteRows>(&self, rows: &mut W, id: &JobId) -> Result<bool, W::Error> {
         let is_there = !rows.entries(&self.job_row(id)?)?.is_empty();
         if is_there {
@@ -508,7 +509,7 @@ impl QueueView {
         Ok(is_there)
     }
 
-    /// Removes what is left over of jobs that are gone, at most so many rows. Says how many.
+    /// Removes up to `most` leftover state rows of removed jobs, and returns their number.
     pub fn sweep<W: WriteRows>(&self, rows: &mut W, most: usize) -> Result<usize, W::Error> {
         let mut strays = Vec::new();
         self.walk(rows, |met| {
@@ -537,9 +538,10 @@ fn short(trouble: &str) -> String {
     trouble.chars().take(TROUBLE).collect()
 }
 
-/// For which of some workers a job is: all who know the same workers say the same, and when one comes or goes only its own
-/// jobs change hands (highest random weight; Thaler and Ravishankar, IEEE/ACM Transactions on Networking 6(1), 1998). Of two
-/// workers that know of each other never both take a job for theirs, whomever else each knows.
+/// Assigns a job to one of the workers, by highest random weight (Thaler and Ravishankar, IEEE/ACM Transactions on Networking 6(1), 1998).
+///
+/// Callers with the same workers get the same result. When a worker joins or leaves, only its own jobs move. Two workers that know each
+/// other never both pick the same job, whichever other workers they know.
 pub fn worker_for<'a>(id: &JobId, workers: impl IntoIterator<Item = &'a DeviceKey>) -> Option<&'a DeviceKey> {
     workers.into_iter().max_by_key(|worker| hash(domain::WORKER, &[&id.0, worker.as_bytes()]))
 }
@@ -555,12 +557,12 @@ impl Queue {
         self.write(|view, rows| view.claim(rows, id, lease))
     }
 
-    /// The job is done; see [`QueueView::ack`].
+    /// Completes a job; see [`QueueView::ack`].
     pub fn ack(&mut self, id: &JobId) -> Result<bool, DataError> {
         self.write(|view, rows| view.ack(rows, id))
     }
 
-    /// The jobs, in the order in which they are to be done.
+    /// The jobs in processing order.
     pub fn jobs(&self) -> Vec<Job> {
         let mut jobs = Vec::new();
         let all = self.view().visit(self.rows(), |job| {

@@ -1,14 +1,14 @@
 //! Registers: one value.
 //!
-//! Problem: a value that two replicas may replace at once. Idea: one row; a write kills what its writer saw, so what is
-//! live are exactly the values that no other write has seen.
+//! Problem: two replicas may replace a value concurrently. Idea: use one row. A write kills what its writer saw, so the live values are
+//! exactly those that no other write has seen.
 //!
 //! Concurrent cases. *Put and put*: [`LwwRegisterView`] shows the newest, the one with the largest (timestamp, dot), and
 //! keeps the others in `conflicts` until the next put; [`MvRegisterView`] shows them all (the multi-value register of
 //! Dynamo, DeCandia et al., SOSP 2007). *Put and `clear`*: the put survives.
 //!
-//! The same rows serve both. They are two kinds all the same, because an app that reads one value and an app that
-//! expects several should not share an object by accident.
+//! Both registers store the same rows. They are separate kinds so that an app that expects one value never shares an object with an app
+//! that expects several.
 
 use alloc::vec::Vec;
 use core::time::Duration;
@@ -26,13 +26,13 @@ view!(
     LwwRegisterView, LWW_REGISTER
 );
 view!(
-    /// One value, or all that were written at once. See the [module page](crate::crdt).
+    /// One value, or all that were written concurrently. See the [module page](crate::crdt).
     MvRegisterView, MV_REGISTER
 );
 
-/// A [`LwwRegisterView`] that stands alone.
+/// A standalone [`LwwRegisterView`].
 pub type LwwRegister = Standalone<LwwRegisterView>;
-/// A [`MvRegisterView`] that stands alone.
+/// A standalone [`MvRegisterView`].
 pub type MvRegister = Standalone<MvRegisterView>;
 
 impl LwwRegisterView {
@@ -50,7 +50,7 @@ impl LwwRegisterView {
         put(&self.0, rows, &to_value(value).map_err(DataError::from)?)
     }
 
-    /// Replaces the value for some time; see [`expiry`](crate::row::expiry()).
+    /// Replaces the value with one that expires; see [`expiry`](crate::row::expiry()).
     pub fn put_for<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -66,12 +66,12 @@ impl LwwRegisterView {
         Ok(values(&self.0, rows)?.into_iter().next())
     }
 
-    /// The newest value as typed data. A value that is no `T` is an error; see [`from_value`].
+    /// The newest value as typed data. Fails if it is not a `T`; see [`from_value`].
     pub fn get_as<T: DeserializeOwned, R: ReadRows>(&self, rows: &R) -> Result<Option<T>, R::Error> {
         Ok(self.get(rows)?.map(from_value).transpose().map_err(DataError::from)?)
     }
 
-    /// The values that were written at the same time as the newest and lost, newest first.
+    /// The concurrent values that lost against the newest, newest first.
     pub fn conflicts<R: ReadRows>(&self, rows: &R) -> Result<Vec<Value>, R::Error> {
         Ok(rows_of::conflicts(&rows.entries(&rows_of::only_row(&self.0))?))
     }
@@ -92,8 +92,8 @@ impl MvRegisterView {
         put(&self.0, rows, &to_value(value).map_err(DataError::from)?)
     }
 
-    /// The values that no other write has seen, newest first: one for each such write, so equal ones may repeat. The
-    /// same on every replica that has received the same.
+    /// The values that no other write has seen, newest first. There is one for each write, so equal values may repeat. Replicas with the
+    /// same changes return the same list.
     pub fn values<R: ReadRows>(&self, rows: &R) -> Result<Vec<Value>, R::Error> {
         values(&self.0, rows)
     }
@@ -112,7 +112,7 @@ impl LwwRegister {
 
     /// The newest value, if there is any.
     pub fn get(&self) -> Option<Value> {
-        self.view().get(self.rows()).expect("a register reads no keys that could be refused")
+        self.view().get(self.rows()).expect("the key of a register is valid")
     }
 
     /// The newest value as typed data.
@@ -120,26 +120,26 @@ impl LwwRegister {
         self.view().get_as(self.rows())
     }
 
-    /// The values that were written at the same time as the newest and lost, newest first.
+    /// The concurrent values that lost against the newest, newest first.
     pub fn conflicts(&self) -> Vec<Value> {
-        self.view().conflicts(self.rows()).expect("a register reads no keys that could be refused")
+        self.view().conflicts(self.rows()).expect("the key of a register is valid")
     }
 }
 
 impl MvRegister {
-    /// Replaces all values that are here.
+    /// Replaces all current values.
     pub fn put(&mut self, value: impl Into<Value>) -> Result<(), DataError> {
         self.write(|view, rows| view.put(rows, value))
     }
 
-    /// Replaces all values that are here by typed data.
+    /// Replaces all current values with typed data.
     pub fn put_as<T: Serialize + ?Sized>(&mut self, value: &T) -> Result<(), DataError> {
         self.write(|view, rows| view.put_as(rows, value))
     }
 
     /// The values that no other write has seen, newest first.
     pub fn values(&self) -> Vec<Value> {
-        self.view().values(self.rows()).expect("a register reads no keys that could be refused")
+        self.view().values(self.rows()).expect("the key of a register is valid")
     }
 }
 
@@ -162,7 +162,7 @@ mod tests {
     const B: ReplicaId = ReplicaId::from_u128(2);
 
     #[test]
-    fn both_registers_keep_what_nobody_has_seen() {
+    fn concurrent_values_stay_until_a_write_has_seen_them() {
         let (mut a, mut b) = (MvRegister::new(A), MvRegister::new(B));
         a.put("a").unwrap();
         b.put("b").unwrap();
@@ -175,28 +175,28 @@ mod tests {
     }
 
     #[test]
-    fn a_later_write_wins_wherever_the_clocks_stand() {
+    fn a_later_write_wins_regardless_of_the_clocks() {
         let mut slow = LwwRegister::new(B);
         let mut fast = LwwRegister::new(A);
         (0..9).for_each(|n| fast.put(n).unwrap());
         slow.merge(&fast);
         slow.put("after").unwrap();
-        // The clock heard of 9 writes, so even somebody who knows neither orders the two.
+        // The clock has observed 9 writes, so the timestamps alone give the right order.
         assert_eq!(slow.rows().iter().next().unwrap().1[0].timestamp(), Timestamp(10));
         fast.put("concurrent").unwrap();
         fast.merge(&slow);
-        assert_eq!(fast.get(), Some("after".into()), "a tie of timestamps falls to the larger dot");
+        assert_eq!(fast.get(), Some("after".into()), "the larger dot wins a tie of timestamps");
         assert_eq!(fast.conflicts(), [Value::from("concurrent")]);
     }
 
     #[test]
-    fn typed_data_goes_in_and_out_and_what_does_not_decode_is_skipped() {
+    fn typed_data_round_trips_and_undecodable_entries_are_skipped() {
         let mut register = LwwRegister::new(A);
         assert_eq!(register.get_as::<u8>(), Ok(None));
         register.put_as(&(1_u8, "x")).unwrap();
         assert_eq!(register.get_as(), Ok(Some((1_u8, alloc::string::String::from("x")))));
         assert!(matches!(register.get_as::<bool>(), Err(DataError::Value(_))));
-        // A concurrent entry in a form of the future, with the highest rank.
+        // A concurrent entry in a future format, with the highest rank.
         let mut future = Rows::new();
         let row = rows_of::only_row(register.view().object());
         future.write(B, Timestamp(u64::MAX), row, Payload::new(&[0xee][..]));

@@ -1,36 +1,37 @@
-//! Spots in a list: keys between any two of which there is always another one.
+//! List positions (*spots*): sortable keys with room for another key between any two.
 //!
-//! Problem: replicas insert at the same place of a list at the same time. Keys that are fractions mix up what they typed,
-//! letter by letter, and grow with every insertion.
+//! Problem: replicas insert at the same place of a list concurrently. Fractional keys interleave their insertions item by item, and grow
+//! with every insertion.
 //!
-//! Idea: the order of Fugue (Weidner and Kleppmann, The art of the Fugue: minimizing interleaving in collaborative text
-//! editing, arXiv 2305.00583) without its tree: a spot holds its path from the root, so nothing that was removed has to be
-//! kept for others to stand beside it. A path is a sequence of steps. A step names a *run* and an index in it: a run belongs
-//! to one replica, which goes on in it, upwards or downwards, as long as it inserts beside its own; so typing costs a larger
-//! number and not a longer path. Whoever inserts beside another's item begins a run on its left or right side. What one
-//! replica inserts in a row therefore lies side by side, whatever others insert there meanwhile.
+//! Idea: the order of Fugue (Weidner and Kleppmann, The art of the Fugue: minimizing interleaving in collaborative text editing, arXiv
+//! 2305.00583), without storing its tree. A position holds its whole path from the root, so removed items need no tombstones. A path is a
+//! sequence of steps, and each step names a *run* and an index in it.
+//!
+//! A run belongs to one replica, which extends it upwards or downwards when it inserts next to its own items. So typing increases a number
+//! instead of lengthening the path. An insertion next to another replica's item starts a new run on that item's left or right. Consecutive
+//! insertions of one replica therefore stay together, whatever others insert concurrently.
 //!
 //! | bytes of a step | meaning |
 //! |---|---|
-//! | 4 | who began the run: the beginning of the hash of its replica id |
-//! | 1 to 9, ascending | a seq that it had then |
-//! | 1 to 9, ascending | index, from a negative one on |
-//! | 1 | 0: the next step lies on the left of this one; 1: the end; 2: on the right |
+//! | 4 | the author of the run: a prefix of the hash of its replica id |
+//! | 1 to 9, order-preserving | the author's seq at the start of the run |
+//! | 1 to 9, order-preserving | the index, which may be negative |
+//! | 1 | 0: the next step is on the left of this one; 1: the end; 2: on the right |
 //!
-//! No step begins with another, so spots compare as their bytes.
+//! No step is a prefix of another, so positions compare as their bytes.
 
 use alloc::vec::Vec;
 
 use crate::id::{Dot, ReplicaId, domain, hash};
 
-/// Longest spot: an item that a hundred others are nested around.
+/// Longest position in bytes: about a hundred levels of nesting.
 pub(super) const SPOT_BYTES: usize = 1024;
 
 const LEFT: u8 = 0;
 const END: u8 = 1;
 const RIGHT: u8 = 2;
 
-/// A run: who began it, and when by its own count.
+/// A run, identified by its author and the author's seq at its start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Run {
     author: [u8; 4],
@@ -41,16 +42,16 @@ struct Run {
 struct Step {
     run: Run,
     index: i64,
-    /// Where the next step lies, or the end.
+    /// The side of the next step, or `END`.
     side: u8,
 }
 
-/// A place in a list. Compares as items are shown.
+/// A position in a list. Positions sort in list order.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Spot(Vec<u8>);
 
 impl Spot {
-    /// The spot with these bytes, if they are one.
+    /// Parses a position. `None` if the bytes are invalid.
     pub(super) fn from_bytes(bytes: &[u8]) -> Option<Self> {
         (bytes.len() <= SPOT_BYTES && steps(bytes).is_some()).then(|| Self(bytes.to_vec()))
     }
@@ -59,8 +60,8 @@ impl Spot {
         &self.0
     }
 
-    /// A spot between two neighbours, or at an end, for one who inserts there. `fresh` is a dot that begins no other
-    /// run. `None` when it would be too long.
+    /// A new position between two neighbours, or at an end of the list. `fresh` must be a dot that starts no other run. `None` if the
+    /// position would be too long.
     pub(super) fn between(left: Option<&Self>, right: Option<&Self>, fresh: Dot) -> Option<Self> {
         let author = tag(&fresh.replica);
         let fits =
@@ -87,12 +88,12 @@ impl Spot {
             steps.last_mut().expect(SOUND).side = side;
             spell(&steps, begun)
         });
-        // Two items may have one spot, and nothing lies between them: around them there is room.
+        // Two items may share a position, and then nothing fits between them. The caller rebalances.
         (spot.0.len() <= SPOT_BYTES && fits(&spot)).then_some(spot)
     }
 
-    /// So many spots between two neighbours, ascending, each a step further in one run. One is as long as it may be; more than one
-    /// take half of that at most, so that there is room again. `None` when they would be longer.
+    /// `count` ascending positions in one run between two neighbours. `None` if they would be too long. Several positions may use only half
+    /// of the maximum length, so that rebalancing leaves room.
     pub(super) fn run_between(
         left: Option<&Self>,
         right: Option<&Self>,
@@ -111,8 +112,8 @@ impl Spot {
         Some(spots)
     }
 
-    /// Whether it goes on in a run, upwards, behind another spot that lies within the run or beside an item of it. Whoever inserts there
-    /// belongs to what follows: on the other side, others may be going on.
+    /// Whether this position continues a run upwards after `other`, which is in that run or attached to one of its items. An insertion
+    /// between them must attach to this position, because other replicas may be extending the right side of `other`.
     fn goes_on_behind(&self, other: &Self) -> bool {
         let mut steps = steps(&self.0).expect(SOUND);
         let last = steps.pop().expect(SOUND);
@@ -122,7 +123,7 @@ impl Spot {
         before.is_some_and(is_behind) && !other.0.starts_with(&left.0)
     }
 
-    /// Whether its path goes through another spot, to the right.
+    /// Whether this position is in the right subtree of `other`.
     fn is_right_of(&self, other: &Self) -> bool {
         let (_, path) = other.0.split_last().expect(SOUND);
         self.0.strip_prefix(path).is_some_and(|rest| rest.first() == Some(&RIGHT))
@@ -133,7 +134,7 @@ const SOUND: &str = "a spot has at least one step";
 
 fn tag(replica: &ReplicaId) -> [u8; 4] {
     let hash = hash(domain::LIST_RUN, &[replica.as_bytes()]);
-    *hash.first_chunk().expect("a hash is longer")
+    *hash.first_chunk().expect("a hash has at least four bytes")
 }
 
 fn spell(before: &[Step], last: Step) -> Spot {
@@ -147,7 +148,7 @@ fn spell(before: &[Step], last: Step) -> Spot {
     Spot(bytes)
 }
 
-/// The steps of a spot; at least one, and only the last one is an end.
+/// Parses the steps of a position. There is at least one, and only the last has the side `END`.
 fn steps(mut bytes: &[u8]) -> Option<Vec<Step>> {
     let mut steps = Vec::new();
     loop {
@@ -167,13 +168,13 @@ fn steps(mut bytes: &[u8]) -> Option<Vec<Step>> {
 
 /// Numbers below this are one byte.
 const SMALL: u8 = 240;
-/// From minus this up to below it, indices are one byte: these.
+/// Indices in `-NEAR..NEAR` take one byte, from `LEAST` to `MOST`.
 const NEAR: i8 = 64;
 const MIDDLE: u8 = 128;
 const LEAST: u8 = MIDDLE.wrapping_add_signed(-NEAR);
 const MOST: u8 = MIDDLE.wrapping_add_signed(NEAR - 1);
 
-/// A byte that says how many follow, counted on from `base`, and the number in so many.
+/// Writes `base` plus the width of the number, then the number in that many bytes.
 fn push_wide(base: u8, number: u64, bytes: &mut Vec<u8>) {
     let all = number.to_be_bytes();
     let wide = &all[number.leading_zeros() as usize / 8..];
@@ -187,7 +188,7 @@ fn take_wide(width: u8, bytes: &mut &[u8]) -> Option<Vec<u8>> {
     Some(wide.to_vec())
 }
 
-/// A number of one to eight bytes that begins with no zero.
+/// Parses a big-endian number of one to eight bytes without a leading zero.
 fn number(wide: &[u8]) -> Option<u64> {
     let is_shortest = wide.first().is_some_and(|byte| *byte != 0);
     is_shortest.then(|| wide.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
@@ -215,7 +216,7 @@ fn push_signed(number: i64, bytes: &mut Vec<u8>) {
     match i8::try_from(number) {
         Ok(near) if (-NEAR..NEAR).contains(&near) => bytes.push(MIDDLE.wrapping_add_signed(near)),
         _ if number > 0 => push_wide(MOST, number.unsigned_abs(), bytes),
-        // The further below zero, the smaller: wider ones first, and their bytes turned.
+        // More negative numbers must sort first, so invert both the width and the bytes.
         _ => {
             push_wide(0, number.unsigned_abs(), bytes);
             bytes[start] = LEAST - bytes[start];
@@ -239,7 +240,7 @@ fn take_signed(bytes: &mut &[u8]) -> Option<i64> {
         }
         _ => return None,
     };
-    // One that fits in one byte is written in one.
+    // Reject a wide encoding of an index that fits in one byte.
     (!(-i64::from(NEAR)..i64::from(NEAR)).contains(&index)).then_some(index)
 }
 
@@ -259,7 +260,7 @@ mod tests {
     }
 
     properties! {
-        fn numbers_sort_as_their_bytes_and_come_back(one: i64, other: i64, shift: u8) -> bool {
+        fn numbers_sort_as_their_bytes_and_round_trip(one: i64, other: i64, shift: u8) -> bool {
             let (one, other) = (one >> (shift % 64), other >> (shift % 61));
             let signed = |number: i64| { let mut bytes = Vec::new(); push_signed(number, &mut bytes); bytes };
             let unsigned = |number: u64| { let mut bytes = Vec::new(); push_unsigned(number, &mut bytes); bytes };
@@ -283,7 +284,7 @@ mod tests {
             })
         }
 
-        fn bytes_that_are_no_spot_are_refused_and_do_no_harm(bytes: Vec<u8>, cut: usize) -> TestResult {
+        fn invalid_spots_are_rejected_without_a_panic(bytes: Vec<u8>, cut: usize) -> TestResult {
             let spot = Spot::between(None, None, dot(1, 9)).unwrap();
             let spot = Spot::between(Some(&spot), None, dot(2, 500)).unwrap();
             let cut = cut % spot.as_bytes().len();
@@ -293,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn the_ends_of_numbers_sort() {
+    fn boundary_numbers_sort() {
         let ends =
             [i64::MIN, i64::MIN + 1, -65_537, -257, -256, -65, -64, -1, 0, 1, 63, 64, 255, 256, i64::MAX];
         let bytes = ends.map(|number| {
@@ -324,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn what_two_insert_at_one_place_is_not_mixed() {
+    fn concurrent_runs_do_not_interleave() {
         let ends = [Spot::between(None, None, dot(9, 1)).unwrap()];
         let ends = [ends[0].clone(), Spot::between(Some(&ends[0]), None, dot(9, 2)).unwrap()];
         for forwards in [true, false] {

@@ -1,7 +1,6 @@
-//! Values that stand alone: one view over rows of its own, to be merged by hand. No engine, no network, no disk.
+//! Standalone values: a view with its own rows, merged by the caller. They need no engine, network or disk.
 //!
-//! One struct serves every type, so there is one merge, one delta and one encoding; what the types add lies beside their
-//! views.
+//! One struct serves every type, so there is one merge, one delta and one encoding. The methods of each type are next to its view.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,19 +9,19 @@ use crate::clock::{HybridClock, VersionVector};
 use crate::id::{Dot, ReplicaId};
 use crate::row::{DataError, Gap, Rows, RowsDelta};
 
-/// The path of the one object in a value that stands alone.
+/// The path of the only object in a standalone value.
 const PATH: &str = "value";
 
 /// A view and its rows, written by one replica.
 ///
-/// Two values that have received the same changes are equal, whoever holds them. [`Standalone::merge`] is commutative,
-/// associative and idempotent; [`Standalone::delta_since`] gives only what somebody else lacks.
+/// Two values that have received the same changes are equal. [`Standalone::merge`] is commutative, associative and idempotent.
+/// [`Standalone::delta_since`] returns only what another replica lacks.
 ///
 /// Every replica that writes needs an id of its own. **A clone writes under the same id**: it is good for reading and for
 /// sending, but when a clone and its original both write, they use the same dots for different writes, and merging them
 /// loses one side's. To write on both sides, [`fork`](Standalone::fork).
 ///
-/// Times are those of a Lamport clock: no wall clock is read, and a write is later than all that was merged before it.
+/// Timestamps come from a Lamport clock. No wall clock is read, and a write is later than everything merged before it.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(bound(serialize = "", deserialize = "V: View"))]
 pub struct Standalone<V> {
@@ -34,7 +33,7 @@ pub struct Standalone<V> {
 }
 
 fn view<V: View>() -> V {
-    V::at(PATH).expect("the path is sound")
+    V::at(PATH).expect("the path is valid")
 }
 
 impl<V: View> Standalone<V> {
@@ -49,7 +48,7 @@ impl<V: View> Standalone<V> {
         Self { replica, clock: self.clock, rows: self.rows.clone(), view: view() }
     }
 
-    /// Who writes here.
+    /// The id under which this value writes.
     pub const fn replica(&self) -> ReplicaId {
         self.replica
     }
@@ -59,12 +58,12 @@ impl<V: View> Standalone<V> {
         &self.view
     }
 
-    /// The rows that hold it.
+    /// The rows of this value.
     pub const fn rows(&self) -> &Rows {
         &self.rows
     }
 
-    /// What was received so far.
+    /// The changes received so far.
     pub const fn version_vector(&self) -> &VersionVector {
         self.rows.version_vector()
     }
@@ -87,17 +86,17 @@ impl<V: View> Standalone<V> {
         Ok(result)
     }
 
-    /// Takes over what another replica's value has and this one lacks.
+    /// Merges the changes of another replica into this value.
     pub fn merge(&mut self, other: &Self) {
         self.clock.observe(self.rows.merge(&other.rows), 0);
     }
 
-    /// What somebody lacks who has received `since`.
+    /// The changes that a replica at version `since` lacks.
     pub fn delta_since(&self, since: &VersionVector) -> RowsDelta {
         self.rows.delta_since(since)
     }
 
-    /// Takes over a delta. One that starts beyond what was received here is refused, and nothing changes.
+    /// Merges a delta. Fails without a change if earlier changes are missing.
     pub fn merge_delta(&mut self, delta: &RowsDelta) -> Result<(), Gap> {
         self.rows.merge_delta(delta)?;
         self.clock.observe(delta.timestamp(), 0);
@@ -105,7 +104,7 @@ impl<V: View> Standalone<V> {
     }
 }
 
-/// Equal data: the same received, the same live. Who writes on each side does not matter.
+/// Values are equal if they have the same version vector and live entries. Their own replica ids do not matter.
 impl<V> PartialEq for Standalone<V> {
     fn eq(&self, other: &Self) -> bool {
         self.rows == other.rows
@@ -125,7 +124,7 @@ mod tests {
     const B: ReplicaId = ReplicaId::from_u128(2);
 
     #[test]
-    fn a_value_is_the_same_after_a_rest_in_any_format() {
+    fn a_value_round_trips_through_any_format() {
         let mut map = LwwMap::new(A);
         map.put("k", Value::Bytes(alloc::vec![0, 255])).unwrap();
         map.merge(&map.fork(B));
@@ -137,14 +136,14 @@ mod tests {
         for mut back in [from_postcard, from_json] {
             assert_eq!(back, map);
             assert_eq!((back.replica(), back.clock), (A, map.clock));
-            // Both go on as the original would.
+            // Both copies continue like the original.
             back.put("k", 2).unwrap();
             assert_eq!(back.version_vector().seq(&A), 4);
         }
     }
 
     #[test]
-    fn a_delta_that_leaves_a_hole_is_refused_and_one_that_fits_is_enough() {
+    fn a_delta_after_a_gap_is_refused_and_a_complete_one_merges() {
         let mut a = OrSet::new(A);
         a.insert(1).unwrap();
         let first = a.version_vector().clone();

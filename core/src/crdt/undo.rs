@@ -1,33 +1,34 @@
-//! What it means to take a transaction back, by type.
+//! How a transaction is undone, for each data type.
 //!
-//! Problem: an undo must not take away what others did meanwhile, and what that means differs from type to type.
+//! Problem: an undo must not remove the later changes of other replicas, and what that means depends on the type.
 //!
-//! Idea: most types lay what they hold in rows that are replaced whole. There the rule is one: **a row that is exactly as the
-//! transaction left it is written back as it was; any other row is left alone.** Totals are the exception: a counter is
-//! turned back by the opposite amount, whoever else has counted.
+//! Idea: most types store rows that are replaced whole, and share one rule: **a row that is exactly as the transaction left it is restored,
+//! and any other row is left alone.** Totals are the exception. A counter is changed by the opposite amount, regardless of other writers.
 //!
-//! | rows | taken back |
+//! | rows | undo |
 //! |---|---|
-//! | map, register, flag, set, list, unknown kinds | what was shown there is written again, or the row goes if nothing was |
-//! | list: insert, move, edit, removal | the item goes, is where it was, has its value, is there again |
-//! | log: append | the entry goes, as by a trim; one that comes back has its old place, and whoever brought it back as author |
-//! | counter: add | the opposite is added to the writer's totals, without what a reset has taken away since |
-//! | counter: reset | its notes go, where no other reset has seen as much: what it took away counts again |
-//! | counter: clear | what was cleared is in the writer's total again, also what others had counted and no reset had taken away |
-//! | counter: add under a key | 0 under that key, as after a reset: another try of the same act does not count either |
-//! | grow-only counter: add | never: it cannot go down. A clear of one is taken back, and not done again |
-//! | bounded counter: add, take | taken again as far as the writer has rights, else not at all; given back always |
-//! | bounded counter: transfer | never: the rights are the receiver's |
-//! | keys of acts that are done once | a key stays: the act was done. One that was forgotten is there again |
-//! | document | edits of text by the host, with `document/revert.rs`; other changes never |
-//! | queue | never, and a transaction that does nothing else is not kept: somebody may have done the job |
+//! | map, register, flag, set, list, unknown kinds | writes the previously visible value again, or removes the row if there was none |
+//! | list: insert, move, edit, removal | removes the item, moves it back, restores its value, restores the item |
+//! | log: append | removes the entry, like a trim; a restored entry has its old place, and the restoring replica as its author |
+//! | counter: add | adds the opposite to the writer's totals, minus what a reset has subtracted since |
+//! | counter: reset | removes its notes, so the amounts count again unless another reset has seen them |
+//! | counter: clear | adds the cleared amounts to the writer's total, including those of other replicas that were not reset |
+//! | counter: add under a key | writes 0 under that key, like a reset, so another attempt does not count either |
+//! | grow-only counter: add | not possible, as it cannot decrease. A clear can be undone, but not redone |
+//! | bounded counter: add, take | an add only if the writer has enough rights; a take always |
+//! | bounded counter: transfer | not possible: the rights belong to the receiver |
+//! | idempotency keys | a key stays, because the action happened. A forgotten key is restored |
+//! | document | the host undoes text edits with `document/revert.rs`; other changes are not undone |
+//! | queue | not possible, as a worker may have done the job. A transaction with only queue rows is not recorded |
 //!
-//! Of several values that had been live at once (a register that keeps all, a conflict of a map) the newest is written back.
+//! If several values were live at once (a multi-value register, a conflict in a map), the newest is restored.
 //!
-//! Concurrent cases, both apart: *undo and edit of the same row*: two writes that have not seen each other, like any others of
-//! the type: of a map the newest shows, the undo of an insertion loses against an edit. *Undo here and undo there* of two
-//! transactions: each takes back its own. *Undo of a clear, and a change that had not seen the clear*: the change brings
-//! back its writer's whole total, and the undo has added it as well. Clears of counters are for getting rid of them.
+//! Concurrent cases:
+//! * *Undo and edit of the same row*: they are ordinary concurrent writes. In a map the newest wins, and an edit beats the undo of an
+//!   insertion.
+//! * *Undos on two replicas*: each undoes its own transaction.
+//! * *Undo of a counter's clear, and a change that had not seen the clear*: the change restores its writer's whole total, and the undo adds
+//!   it too. So use `clear` only to delete a counter.
 
 use alloc::vec::Vec;
 
@@ -39,7 +40,7 @@ use crate::id::ReplicaId;
 use crate::row::{Act, Carry, Did, Entry, Kind, Named, Payload, RowKey, Undone, WriteRows, expiry};
 use crate::value::Value;
 
-/// What became of a row.
+/// The outcome of undoing one row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Fate {
     Back,
@@ -47,11 +48,11 @@ enum Fate {
     Fixed,
 }
 
-/// Takes back what a transaction did, as far as it can be.
+/// Undoes a transaction as far as possible.
 pub(crate) fn take_back<W: WriteRows>(rows: &mut W, act: &Act) -> Result<Undone, W::Error> {
     let mut undone = Undone { fixed: act.kept, ..Undone::default() };
     let total_of = |did: &Did| Counters.named(&did.key).filter(|(_, named)| *named == Named::Total);
-    // What a total comes to depends on the notes of resets, so those come first; then the own one, to which others are added.
+    // Totals depend on the notes of resets, so restore the notes first. Then the writer's own total, to which the others are added.
     let author = rows.author();
     let mut sorted: Vec<&Did> = act.rows.iter().filter(|did| !did.is_typing()).collect();
     sorted.sort_by_key(|did| total_of(did).map(|(replica, _)| replica != author));
@@ -76,7 +77,7 @@ fn write_back<W: WriteRows>(rows: &mut W, did: &Did) -> Result<Fate, W::Error> {
         return Ok(Fate::Fixed);
     }
     let live = rows.entries(&key)?;
-    // A key that was cleared and added under again: what the undo of that has left there means nothing.
+    // The key was cleared and used again. The 0 that the undo of that use left behind counts as an empty row.
     let is_nothing = |entry: &Entry| entry.dot.replica == rows.author() && entry.payload == once::payload(0);
     let is_empty = did.wrote.is_none() && is_keyed(&key) && live.len() == 1 && is_nothing(&live[0]);
     if !is_empty && !did.is_untouched(&live) {
@@ -94,7 +95,7 @@ fn is_keyed(key: &RowKey) -> bool {
     key.kind() == Kind::PN_COUNTER && OnceKey::names(key)
 }
 
-/// What a row showed before, as one payload; nothing that has expired since.
+/// The payload that the row showed before the transaction, unless it has expired since.
 fn shown(did: &Did, now: u64) -> Option<Payload> {
     let payloads = || did.before.iter().map(|was| &was.payload);
     let is_on = |payload: &&Payload| Value::decode(payload) == Ok(Value::Bool(true));
@@ -120,7 +121,7 @@ fn shown(did: &Did, now: u64) -> Option<Payload> {
 fn turn_total<W: WriteRows>(rows: &mut W, did: &Did, replica: ReplicaId) -> Result<Fate, W::Error> {
     let is_own = rows.author() == replica;
     if !is_own && (did.wrote.is_some() || !rows.entries(&did.key)?.is_empty()) {
-        // Whoever counts there again goes on from what was cleared, or has seen the clear and does not want it back.
+        // That replica has counted again. It either continued from the cleared total, or saw the clear and does not want the total back.
         return Ok(Fate::Left);
     }
     match did.key.kind() {
@@ -130,7 +131,7 @@ fn turn_total<W: WriteRows>(rows: &mut W, did: &Did, replica: ReplicaId) -> Resu
     }
 }
 
-/// What the row of a replica held before, and after.
+/// The totals of a replica before and after the transaction.
 fn totals_of(did: &Did, replica: &ReplicaId) -> [Totals; 2] {
     let before = did.before.iter().find(|was| was.name.dot.replica == *replica).map(|was| &was.payload);
     let after = did.wrote.as_ref().and_then(|wrote| wrote.total.as_ref());
@@ -143,7 +144,7 @@ impl Totals {
     }
 }
 
-/// How far one number lies above another.
+/// The amount by which `to` exceeds `from`, or 0.
 const fn rise(from: u64, to: u64) -> u64 {
     to.saturating_sub(from)
 }
@@ -158,11 +159,10 @@ fn turn_counter<W: WriteRows>(rows: &mut W, did: &Did, replica: ReplicaId) -> Re
     let own = own_total::<Totals>(&rows.entries(&key)?, &author).unwrap_or_default();
     let restarts = did.wrote.is_none() || rise(after.up, before.up) > 0 || rise(after.down, before.down) > 0;
     let total = if author == replica && restarts {
-        // It was cleared, and counted from nothing since: notes that come back are about what was counted before, so that
-        // comes first.
+        // The total was cleared and restarted from zero. Restored notes refer to the earlier amounts, so add those first.
         own.plus(before.up, before.down).and_then(|total| total.plus(after.down, after.up))
     } else if author == replica && (own.up < after.up || own.down < after.down) {
-        // Somebody has cleared it since: that of it is gone already.
+        // Another replica has cleared the total since, so the amount is already gone.
         return Ok(Fate::Left);
     } else {
         let note = noted(&rows.entries(&reset_row(&object, &replica)?)?);
@@ -208,7 +208,7 @@ fn turn_bounded<W: WriteRows>(rows: &mut W, did: &Did) -> Result<Fate, W::Error>
     Ok(Fate::Back)
 }
 
-/// Whether both totals of a row can go so much further.
+/// Whether both totals of a row can grow by the opposite amounts without overflow.
 fn has_room(entries: &[Entry], added: u64, taken: u64) -> bool {
     let totals = entries.iter().filter_map(|entry| codec::decode::<Totals>(&entry.payload).ok());
     let most = totals.fold(Totals::default(), Totals::max);

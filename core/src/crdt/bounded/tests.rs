@@ -1,4 +1,4 @@
-//! Bounded counters: each concurrent case, the ends of the numbers, and writers that lie.
+//! Tests of bounded counters: concurrent cases, numeric limits and hostile writers.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -25,11 +25,11 @@ fn divided() -> (BoundedCounter, BoundedCounter) {
 }
 
 #[test]
-fn each_takes_what_it_has_and_no_more_while_the_others_are_away() {
+fn a_replica_takes_at_most_its_own_rights() {
     let (mut a, mut b) = divided();
     assert_eq!((a.value(), a.rights(), a.rights_of(&B)), (10, 6, 4));
     a.decrement(6).unwrap();
-    assert_eq!(a.decrement(1), refused(1, 0, 4), "what is left is for the other to take");
+    assert_eq!(a.decrement(1), refused(1, 0, 4), "the remaining rights belong to b");
     b.decrement(3).unwrap();
     assert_eq!(b.decrement(2), refused(2, 1, 7));
     b.decrement(1).unwrap();
@@ -40,7 +40,7 @@ fn each_takes_what_it_has_and_no_more_while_the_others_are_away() {
 }
 
 #[test]
-fn a_refusal_says_what_there_is_where_and_what_to_do() {
+fn a_refusal_explains_the_rights_and_the_remedy() {
     let (mut a, _) = divided();
     let words = a.decrement(7).unwrap_err().to_string();
     assert_eq!(
@@ -57,7 +57,7 @@ fn a_refusal_says_what_there_is_where_and_what_to_do() {
 }
 
 #[test]
-fn additions_made_apart_all_count_and_are_their_writers_to_take() {
+fn concurrent_increments_add_to_their_writers_rights() {
     let (mut a, mut b) = divided();
     a.increment(5).unwrap();
     b.increment(7).unwrap();
@@ -67,17 +67,17 @@ fn additions_made_apart_all_count_and_are_their_writers_to_take() {
 }
 
 #[test]
-fn a_gift_counts_for_its_receiver_once_it_arrives_and_can_be_passed_on() {
+fn a_transfer_counts_on_arrival_and_can_be_passed_on() {
     let (mut a, mut b) = divided();
     a.transfer(&B, 2).unwrap();
-    assert_eq!(b.decrement(5), refused(5, 4, 10), "it has not arrived");
-    assert_eq!(a.rights(), 4, "and is gone from where it came");
+    assert_eq!(b.decrement(5), refused(5, 4, 10), "the transfer has not arrived");
+    assert_eq!(a.rights(), 4, "the sender no longer has the rights");
     b.merge(&a);
     b.transfer(&C, 6).unwrap();
     let mut c = BoundedCounter::new(C);
     c.merge(&b);
     c.decrement(6).unwrap();
-    // Back and forth: each direction has a total of its own.
+    // Transfers in both directions: each direction has its own total.
     b.merge(&c);
     a.transfer(&C, 1).unwrap();
     c.merge(&a);
@@ -87,7 +87,7 @@ fn a_gift_counts_for_its_receiver_once_it_arrives_and_can_be_passed_on() {
 }
 
 #[test]
-fn gifts_made_apart_to_one_receiver_add_up() {
+fn concurrent_transfers_to_one_receiver_add_up() {
     let (mut a, mut b) = divided();
     a.transfer(&C, 5).unwrap();
     b.transfer(&C, 3).unwrap();
@@ -108,7 +108,7 @@ fn every_state_on_the_way_stays_above_the_bound() {
     a.transfer(&B, 1).unwrap();
     b.merge(&a);
     b.decrement(1).unwrap();
-    // Whoever has heard a part of it, in any order that causes come before effects, sees no less than nothing.
+    // Every causally consistent subset of the changes gives a value of at least zero.
     for replica in [&a, &b] {
         for since in [&a, &b] {
             let mut seen = BoundedCounter::new(C);
@@ -122,7 +122,7 @@ fn every_state_on_the_way_stays_above_the_bound() {
 }
 
 #[test]
-fn rows_follow_replicas_and_pairs_and_nothing_is_written_for_nothing() {
+fn there_is_one_row_per_replica_or_pair_and_zero_writes_nothing() {
     let mut a = BoundedCounter::new(A);
     a.increment(0).unwrap();
     a.decrement(0).unwrap();
@@ -138,7 +138,7 @@ fn rows_follow_replicas_and_pairs_and_nothing_is_written_for_nothing() {
 }
 
 #[test]
-fn a_transaction_counts_with_what_it_wrote_itself_and_is_refused_as_a_whole() {
+fn a_transaction_sees_its_own_writes_and_fails_as_a_whole() {
     let (mut a, _) = divided();
     let spent = a.write(|view, rows| {
         view.increment(rows, 1)?;
@@ -152,32 +152,32 @@ fn a_transaction_counts_with_what_it_wrote_itself_and_is_refused_as_a_whole() {
 }
 
 #[test]
-fn totals_have_an_end_and_sums_do_not_wrap() {
+fn totals_are_limited_and_sums_do_not_wrap() {
     let mut a = BoundedCounter::new(A);
     a.increment(u64::MAX).unwrap();
     assert_eq!(a.increment(1), Err(DataError::CounterFull));
     let mut b = a.fork(B);
     b.increment(u64::MAX).unwrap();
     assert_eq!((b.value(), b.rights()), (i64::MAX, i64::MAX));
-    // More than an i64 shows can be spent all the same.
+    // Rights above `i64::MAX` can still be spent.
     b.transfer(&A, u64::MAX).unwrap();
     assert_eq!(b.decrement(1), refused(1, 0, i64::MAX));
     a.merge(&b);
     a.decrement(u64::MAX).unwrap();
     assert_eq!((a.value(), a.rights()), (i64::MAX, i64::MAX));
-    assert_eq!(a.decrement(1), Err(DataError::CounterFull), "it has the rights, and its total ends");
+    assert_eq!(a.decrement(1), Err(DataError::CounterFull), "a has the rights, but its total is full");
     a.transfer(&C, u64::MAX).unwrap();
     assert_eq!(a.rights(), 0);
 }
 
-/// Writes a row as `author`, whatever it may hold.
+/// Writes an arbitrary row as `author`.
 fn forge(rows: &mut Rows, author: ReplicaId, element: &[u8], payload: Payload) {
     let view = BoundedCounterView::at("stock").unwrap();
     rows.write(author, Timestamp(1), view.object().row(element).unwrap(), Some(payload));
 }
 
 #[test]
-fn nobody_counts_or_gives_for_another_and_garbage_counts_for_nothing() {
+fn forged_and_garbage_rows_are_ignored() {
     let view = BoundedCounterView::at("stock").unwrap();
     let pair = |from: &ReplicaId, to: &ReplicaId| [*from.as_bytes(), *to.as_bytes()].concat();
     let garbage = || Payload::new(&[0x80, 0xff][..]).unwrap();
@@ -195,9 +195,9 @@ fn nobody_counts_or_gives_for_another_and_garbage_counts_for_nothing() {
     assert!(view.rights(&rows).unwrap().values().all(|rights| *rights == 0));
 }
 
-/// A writer that spends what it has not got is seen to, and takes nothing from the others.
+/// Overspending is visible, and does not reduce the rights of other replicas.
 #[test]
-fn who_spends_without_rights_is_seen() {
+fn overspending_is_visible() {
     let view = BoundedCounterView::at("stock").unwrap();
     let mut rows = Rows::new();
     forge(&mut rows, A, A.as_bytes(), payload(&Totals { up: 5, down: 0 }));
@@ -208,9 +208,9 @@ fn who_spends_without_rights_is_seen() {
     assert!(view.rights_of(&rows, &A).unwrap() > 0);
 }
 
-/// Two histories under one id leave several entries in one row. The largest of each total is what both cannot deny.
+/// A fork leaves several entries in one row. The largest of each total applies.
 #[test]
-fn of_two_histories_the_larger_totals_count() {
+fn the_larger_totals_of_a_fork_apply() {
     let view = BoundedCounterView::at("stock").unwrap();
     let key = total_row(view.object(), &A).unwrap();
     let entry = |seq, up, down| {
@@ -221,7 +221,7 @@ fn of_two_histories_the_larger_totals_count() {
     assert_eq!(totals.into_iter().fold(Totals::default(), Totals::max), Totals { up: 12, down: 7 });
 }
 
-/// Why there is no `clear`: rows that are removed while their owners go on leave what was taken without what was added.
+/// Shows why there is no `clear`: a concurrent decrement restores the total taken, but not the total added.
 #[test]
 fn rows_removed_by_hand_show_a_value_below_the_bound_and_no_panic() {
     let (mut a, mut b) = divided();
@@ -234,7 +234,7 @@ fn rows_removed_by_hand_show_a_value_below_the_bound_and_no_panic() {
     a.merge(&b);
     assert_eq!((a.value(), a.rights_of(&B)), (-4, -4));
     assert_eq!(a.decrement(1), refused(1, 0, -4));
-    // Adding goes on, and whoever owes takes no more before it has made up for it.
+    // Increments still work. A replica in debt can take again only after it has repaid the debt.
     b.merge(&a);
     b.increment(5).unwrap();
     assert_eq!(b.decrement(2), refused(2, 1, 1));
@@ -242,7 +242,7 @@ fn rows_removed_by_hand_show_a_value_below_the_bound_and_no_panic() {
 }
 
 #[test]
-fn what_happened_under_another_id_is_counted_with_or_without_rights() {
+fn recount_does_not_check_rights() {
     let (a, _) = divided();
     let mut c = a.fork(C);
     c.write(|view, rows| view.recount(rows, 2, 5)).unwrap();

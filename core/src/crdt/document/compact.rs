@@ -1,4 +1,4 @@
-//! When a document is saved whole, and what goes then.
+//! Compaction: replaces the changes of a document with one saved document.
 
 use alloc::vec::Vec;
 
@@ -10,21 +10,22 @@ use super::pieces::{Piece, Pieces};
 use crate::limits::DELTA_BYTES;
 use crate::row::WriteRows;
 
-/// One change in so many is a boundary, while there are few.
+/// In a small document, one change in `2^EVERY_BITS` is a boundary.
 const EVERY_BITS: u32 = 5;
-/// Of n changes at most one in n divided by two to this: so a change is saved again so many times, and some more.
+/// In a document of n changes, about one in `n / 2^SHARE_BITS` is a boundary. So each change is saved again a little over `2^SHARE_BITS`
+/// times.
 const SHARE_BITS: u32 = 3;
-/// But never fewer than one in two to this: what lies between two of them goes in one transaction.
+/// At least one change in `2^MOST_BITS` is a boundary, so that one transaction can remove the changes between two boundaries.
 const MOST_BITS: u32 = 10;
-/// Rows that go in one transaction, which has room for few more. What is left goes the next time.
+/// Maximum number of rows that one compaction removes, close to the limit of a transaction. The next compaction removes the rest.
 const REMOVED: usize = 3000;
-/// A document that is larger than this when saved stays in its changes.
+/// A document whose saved form is larger than this is not compacted.
 const MOST: usize = 3 * 240 * 1024;
-/// So does one that does not fit into one transaction with the change that it is saved at, and the keys of the rows that go.
+/// Maximum size of the saved document plus the boundary change. They must fit into one transaction with the keys of the removed rows.
 const MOST_TOGETHER: usize = DELTA_BYTES - REMOVED * 50;
 
-/// Whether the document is saved whole at a change, which is the last one of so many. It follows from the change and what
-/// it stands on, so everybody agrees.
+/// Whether a change is a boundary, in a document of `changes` changes. This depends only on the change and its ancestors, so all replicas
+/// agree.
 pub(super) fn is_boundary(hash: &ChangeHash, changes: u64) -> bool {
     let bits = changes.max(1).ilog2().saturating_sub(SHARE_BITS).clamp(EVERY_BITS, MOST_BITS);
     let first = hash.0.first_chunk().map_or(0, |first| u32::from_be_bytes(*first));
@@ -32,9 +33,9 @@ pub(super) fn is_boundary(hash: &ChangeHash, changes: u64) -> bool {
 }
 
 impl Loaded {
-    /// Puts a change into the rows, and the document in place of its changes if it is a boundary.
+    /// Writes a change to the rows, and compacts the document if the change is a boundary.
     pub(super) fn keep<W: WriteRows>(&mut self, rows: &mut W, hash: ChangeHash) -> Result<(), W::Error> {
-        let mut change = self.doc.get_change_by_hash(&hash).expect("it was made just now");
+        let mut change = self.doc.get_change_by_hash(&hash).expect("the change was just made");
         let piece = Piece::Change(hash);
         let bytes = change.bytes();
         piece.put(self.view.object(), rows, &bytes)?;
@@ -46,15 +47,15 @@ impl Loaded {
         }
     }
 
-    /// Saves the document whole in place of its changes, wherever it stands: for the device that keeps documents for others,
-    /// or after an import. An edit does it by itself now and then. Says whether it is saved whole now; one that is empty or
-    /// would be too large is not.
+    /// Compacts the document now, for example on a hub or after an import. Edits also compact it from time to time.
+    ///
+    /// Returns whether the document is compacted. An empty or oversized document is not.
     pub fn save<W: WriteRows>(&mut self, rows: &mut W) -> Result<bool, W::Error> {
         self.refresh(rows)?;
         let head = match self.doc.get_heads()[..] {
             [] => return Ok(false),
             [head] => head,
-            // What is saved has one name: a change that stands on all of it.
+            // A saved document is named by a single head, so add a change that depends on all heads.
             _ => self.merge_heads(rows)?,
         };
         let saved = Piece::Saved(head);
@@ -64,23 +65,24 @@ impl Loaded {
         Ok(self.pieces.contains(&saved))
     }
 
-    /// Saves the document as it is at its only head, and removes the rows that are in that; nothing happens while it has others.
-    /// The head keeps its row: who has the rest already needs nothing else. `beside` is how many bytes the transaction has already.
+    /// Saves the document at `head` and removes the rows that it covers. Does nothing if the document has other heads.
+    ///
+    /// The head keeps its row, so a replica that has the earlier changes needs nothing else. `beside` is the number of bytes that the
+    /// transaction already holds.
     fn compact<W: WriteRows>(
         &mut self,
         rows: &mut W,
         head: ChangeHash,
         beside: usize,
     ) -> Result<(), W::Error> {
-        // A container that is made is a change that stands beside the others: what is saved would have two names, and nobody
-        // could read it under one.
+        // Creating a container adds a second head. A document saved with two heads would be rejected when it is read.
         if self.doc.get_heads() != [head] {
             return Ok(());
         }
         let options = SaveOptions { retain_orphans: false, ..SaveOptions::default() };
         let Some(bytes) = guarded(|| self.doc.save_with_options(options)) else { return Ok(()) };
         let saved = Piece::Saved(head);
-        // What cannot be read again replaces nothing. A change that somebody made up may have got in that cannot be saved.
+        // Replace rows only with bytes that load again. A forged change may have been applied that does not survive saving.
         if bytes.len() > MOST
             || bytes.len() + beside > MOST_TOGETHER
             || !(self.proven || saved.is_sound(&bytes))
@@ -95,7 +97,7 @@ impl Loaded {
             .filter(|piece| *piece.hash() != head && self.shows(piece.hash()))
             .copied()
             .collect();
-        // Those that are large first.
+        // Remove saved documents first, because they are large.
         shown.sort_by_key(|piece| matches!(piece, Piece::Change(_)));
         shown.truncate(REMOVED);
         for piece in &shown {

@@ -1,4 +1,4 @@
-//! What a document holds, as values.
+//! Reads and writes the content of a document as values.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -23,7 +23,7 @@ pub(super) fn names(path: &str) -> Result<Vec<String>, DataError> {
     Ok(names)
 }
 
-/// A name as a key of the object that it is looked up in: a place, if that is a list.
+/// Converts a name to a key of the object `at`: an index, if that is a list.
 pub(super) fn prop<D: ReadDoc>(doc: &D, at: &ObjId, name: &str) -> Result<Prop, DataError> {
     match doc.object_type(at)? {
         ObjType::Map | ObjType::Table => Ok(Prop::Map(name.to_string())),
@@ -37,7 +37,7 @@ pub(super) fn prop<D: ReadDoc>(doc: &D, at: &ObjId, name: &str) -> Result<Prop, 
     }
 }
 
-/// What is at a path.
+/// The value at a path, and its id.
 pub(super) fn find<'a>(doc: &'a Automerge, path: &str) -> Result<Option<(Shown<'a>, ObjId)>, DataError> {
     let mut found = (Shown::Object(ObjType::Map), ROOT);
     for name in names(path)? {
@@ -49,7 +49,7 @@ pub(super) fn find<'a>(doc: &'a Automerge, path: &str) -> Result<Option<(Shown<'
     Ok(Some(found))
 }
 
-/// Automerge's name of the text at a path; `None` if there is nothing, or something else.
+/// Automerge's id of the text at a path; `None` if there is no text.
 pub fn find_text(doc: &Automerge, path: &str) -> Result<Option<ObjId>, DataError> {
     match find(doc, path)? {
         Some((Shown::Object(ObjType::Text), text)) => Ok(Some(text)),
@@ -57,7 +57,7 @@ pub fn find_text(doc: &Automerge, path: &str) -> Result<Option<ObjId>, DataError
     }
 }
 
-/// Refuses a place in a text that lies within a character, where those are longer than one unit.
+/// Rejects a text position inside a character that is longer than one unit.
 pub fn check_place<D: ReadDoc>(doc: &D, text: &ObjId, at: usize) -> Result<(), DataError> {
     if at >= doc.length(text) {
         return Ok(());
@@ -69,7 +69,7 @@ pub fn check_place<D: ReadDoc>(doc: &D, text: &ObjId, at: usize) -> Result<(), D
     Err(wrong(std::format!("place {at} of the text lies within a character, which begins at {begins}")))
 }
 
-/// The text at a path; `None` if there is nothing, or something else.
+/// The text at a path; `None` if there is no text.
 pub fn text(doc: &Automerge, path: &str) -> Result<Option<String>, DataError> {
     Ok(find_text(doc, path)?.map(|text| doc.text(text)).transpose()?)
 }
@@ -82,7 +82,7 @@ pub fn scalar(value: &Value) -> Option<ScalarValue> {
     }
 }
 
-/// What is at a path, or all of the document for an empty one. A text reads as text, a counter as a number.
+/// The value at a path, or the whole document for an empty path. A text reads as text, a counter as a number.
 pub fn value(doc: &Automerge, path: &str) -> Result<Option<Value>, DataError> {
     let found = match path {
         "" | "/" => Some((Shown::Object(ObjType::Map), ROOT)),
@@ -91,8 +91,8 @@ pub fn value(doc: &Automerge, path: &str) -> Result<Option<Value>, DataError> {
     found.map(|(shown, at)| value_of(doc, &shown, &at, DEEPEST)).transpose()
 }
 
-/// How deep a document is read: a value at the end of a path. Others may nest whatever they like, and Automerge's own way to read all of
-/// it runs out of stack where they do.
+/// Maximum depth that is read: a full path plus a full value. Peers can nest without limit, which overflows the stack in Automerge's own
+/// traversal.
 const DEEPEST: usize = PATH_DEPTH + VALUE_DEPTH;
 
 fn value_of(doc: &Automerge, shown: &Shown<'_>, at: &ObjId, depth: usize) -> Result<Value, DataError> {
@@ -120,7 +120,7 @@ fn value_of(doc: &Automerge, shown: &Shown<'_>, at: &ObjId, depth: usize) -> Res
     })
 }
 
-/// A scalar as a value. One that has no such form, of a version to come, reads as nothing.
+/// A scalar as a value. An unknown scalar from a future version reads as null.
 #[allow(clippy::cast_precision_loss, reason = "a number beyond 2^63 is a float everywhere else too")]
 pub fn plain(scalar: &ScalarValue) -> Value {
     match scalar {
@@ -136,7 +136,7 @@ pub fn plain(scalar: &ScalarValue) -> Value {
     }
 }
 
-/// A value as it is put into a document: a scalar, or the kind of an object and what is to go into it.
+/// A value prepared for a document: a scalar, or the content of a new object.
 enum Put<'a> {
     Scalar(ScalarValue),
     Map(&'a alloc::collections::BTreeMap<String, Value>),
@@ -180,7 +180,7 @@ impl Put<'_> {
     }
 }
 
-/// Puts a value at a key or place, in place of what is there.
+/// Puts a value at a key or index, replacing the old value.
 pub(super) fn put_value(
     tx: &mut Transaction<'_>,
     at: &ObjId,
@@ -195,7 +195,7 @@ pub(super) fn put_value(
     put.fill(tx, &object)
 }
 
-/// Puts a value into a list, before the one that is at this place.
+/// Inserts a value into a list at `index`.
 pub(super) fn insert_value(
     tx: &mut Transaction<'_>,
     at: &ObjId,

@@ -1,4 +1,4 @@
-//! Edits: each is one change of Automerge, in the rows by the same transaction.
+//! Edits of a document. Each is one Automerge change, written to the rows in the same transaction.
 
 use alloc::string::String;
 
@@ -12,8 +12,7 @@ use crate::row::{DataError, WriteRows};
 use crate::value::Value;
 
 impl Loaded {
-    /// Edits the document as one change, of all that the rows show. When `act` fails, nothing is changed; when it changes
-    /// nothing, nothing is written.
+    /// Refreshes the document from the rows, and edits it as one change. If `act` fails or changes nothing, nothing is written.
     pub fn edit<W: WriteRows, T, E: From<W::Error>>(
         &mut self,
         rows: &mut W,
@@ -23,7 +22,7 @@ impl Loaded {
         self.edit_shown(rows, act)
     }
 
-    /// Edits what is at a path of names, as one change; it is made, as a text or whatever `kind` is, if nothing is there.
+    /// Edits the container at a path as one change. Creates a container of `kind` if nothing is there.
     pub fn edit_at<W: WriteRows, T, E: From<W::Error>>(
         &mut self,
         rows: &mut W,
@@ -72,16 +71,16 @@ impl Loaded {
         Ok(at)
     }
 
-    /// Whether the container at a path can be made by the change that is the same everywhere: what it is in was, and it was
-    /// never there before.
+    /// Whether the deterministic change can create the container. The parent must be deterministic too, and the path must never have been
+    /// used.
     fn can_make(&self, path: &[String], within: &ObjId) -> bool {
-        let (_, above) = path.split_last().expect("a path has a name");
+        let (_, above) = path.split_last().expect("a path is not empty");
         let of_all = above.is_empty() || *within == containers::object(above, ObjType::Map);
         of_all
             && containers::kinds().into_iter().all(|kind| !self.shows(&containers::change(path, kind).hash()))
     }
 
-    /// Makes a container, by the change that is the same everywhere, if it can.
+    /// Creates a container with the deterministic change, if possible.
     fn make<W: WriteRows>(
         &mut self,
         rows: &mut W,
@@ -95,7 +94,7 @@ impl Loaded {
         let change = containers::change(path, kind);
         let hash = change.hash();
         self.edited();
-        // Something that somebody made up may have the name and the number of this change.
+        // A forged change may already use the actor and sequence number of this change.
         if self.doc_mut().apply_changes([change]).is_err() {
             return Ok(None);
         }
@@ -139,7 +138,7 @@ impl Loaded {
         Ok(done)
     }
 
-    /// Sees to it that the document is edited by the replica that writes, under numbers that it has not given yet.
+    /// Sets an actor that belongs to the writing replica and has no sequence numbers in use elsewhere.
     pub(super) fn begin<W: WriteRows>(&mut self, rows: &W) {
         let author = rows.author();
         let (_, actor) = self.editor.take().filter(|(editor, _)| *editor == author).unwrap_or_else(|| {
@@ -153,7 +152,7 @@ impl Loaded {
         self.editor = Some((author, actor));
     }
 
-    /// Makes a change that only stands on all the others.
+    /// Adds an empty change that depends on all heads.
     pub(super) fn merge_heads<W: WriteRows>(&mut self, rows: &mut W) -> Result<ChangeHash, W::Error> {
         self.begin(rows);
         self.edited();
@@ -183,8 +182,8 @@ impl Loaded {
         self.keep_or_forget(rows, hash)
     }
 
-    /// Puts a value at a path, in place of what is there; maps on the way are made. A text takes text as
-    /// [`Loaded::update_text`] does.
+    /// Puts a value at a path, replacing the old value and creating missing maps. Text put on an existing text is applied with
+    /// [`Loaded::update_text`].
     pub fn put<W: WriteRows>(&mut self, rows: &mut W, path: &str, value: &Value) -> Result<(), W::Error> {
         self.refresh(rows)?;
         if let (Value::Text(new), Ok(Some(_))) = (value, content::text(&self.doc, path)) {
@@ -201,8 +200,7 @@ impl Loaded {
         })
     }
 
-    /// Puts a value into a list, before the one that is at this place; at the end the number is that of its values. The list
-    /// is made if there is none.
+    /// Inserts a value into a list at `index`, which may equal the length. Creates the list if it is missing.
     pub fn insert<W: WriteRows>(
         &mut self,
         rows: &mut W,
@@ -219,7 +217,7 @@ impl Loaded {
         })
     }
 
-    /// Puts a value at the end of a list. The list is made if there is none.
+    /// Appends a value to a list. Creates the list if it is missing.
     pub fn push<W: WriteRows>(&mut self, rows: &mut W, list: &str, value: &Value) -> Result<(), W::Error> {
         self.edit_at(rows, list, ObjType::List, |tx, list| {
             let end = tx.length(list);
@@ -227,7 +225,7 @@ impl Loaded {
         })
     }
 
-    /// Removes what is at a path. Nothing is written if nothing is.
+    /// Removes the value at a path. Writes nothing if there is none.
     pub fn remove<W: WriteRows>(&mut self, rows: &mut W, path: &str) -> Result<(), W::Error> {
         self.refresh(rows)?;
         if content::find(&self.doc, path).map_err(W::Error::from)?.is_none() {
@@ -246,12 +244,12 @@ impl Loaded {
         act: impl FnOnce(&mut Transaction<'_>, &ObjId, &str) -> Result<(), DataError>,
     ) -> Result<(), W::Error> {
         let names = content::names(path)?;
-        let (last, above) = names.split_last().expect("a path has a name");
+        let (last, above) = names.split_last().expect("a path is not empty");
         self.edit_within(rows, above, ObjType::Map, |tx, within| Ok(act(tx, within, last)?))
     }
 }
 
-/// What Automerge takes for the time of a change.
+/// The time of a change in seconds, as Automerge expects it.
 pub(super) fn seconds<W: WriteRows>(rows: &W) -> i64 {
     i64::try_from(rows.time().millis() / 1000).unwrap_or(i64::MAX)
 }

@@ -12,30 +12,30 @@ use super::pieces::{Piece, Pieces};
 use crate::id::ReplicaId;
 use crate::row::{ReadRows, WriteRows};
 
-/// A document in memory. Give it the rows before each look ([`Loaded::refresh`]): it takes in what is new.
+/// A document in memory. Call [`Loaded::refresh`] before each read, to apply new rows.
 #[derive(Debug)]
 pub struct Loaded {
     pub(super) view: DocumentView,
     pub(super) doc: Arc<Automerge>,
-    /// The rows that it was made of.
+    /// The pieces that the document was built from.
     pub(super) pieces: BTreeSet<Piece>,
-    /// Who edits, and as which actor.
+    /// The editing replica and its actor.
     pub(super) editor: Option<(ReplicaId, ActorId)>,
-    /// Nothing has come from the rows since it was last saved and read again.
+    /// Whether the saved form is known to load: no rows were applied since the last check.
     pub(super) proven: bool,
-    /// How many edits it has seen.
+    /// The number of edits so far.
     edits: u64,
-    /// The state of the rows that it is known to be in step with; see [`ReadRows::state`].
+    /// The state of the rows that the document is known to match; see [`ReadRows::state`].
     in_step: Option<u64>,
 }
 
 impl Loaded {
-    /// A document of which nothing is loaded yet. Positions in its texts count Unicode scalar values, as Rust's `chars` do.
+    /// A document with nothing loaded yet. Text positions count Unicode scalar values, as Rust's `chars` do.
     pub fn new(view: DocumentView) -> Self {
         Self::counting(view, TextEncoding::UnicodeCodePoint)
     }
 
-    /// The same where positions in texts count something else. What is written is the same.
+    /// Like [`Loaded::new`], with other units for text positions. The units do not affect what is stored.
     pub fn counting(view: DocumentView, units: TextEncoding) -> Self {
         Self {
             view,
@@ -48,23 +48,23 @@ impl Loaded {
         }
     }
 
-    /// Where it lies.
+    /// The view of the document's rows.
     pub const fn view(&self) -> &DocumentView {
         &self.view
     }
 
-    /// The document, for all that Automerge can read. An edit while somebody keeps it costs a copy of it.
+    /// The Automerge document, for reading. An edit copies the document while a clone of this `Arc` exists.
     pub const fn doc(&self) -> &Arc<Automerge> {
         &self.doc
     }
 
-    /// The document, to be changed.
+    /// The document for editing. Copies it if it is shared.
     pub(super) fn doc_mut(&mut self) -> &mut Automerge {
         Arc::make_mut(&mut self.doc)
     }
 
-    /// At most about so many bytes it takes in memory. A document of a few changes takes some 20 kB; one of many takes less
-    /// than this says, since what is alike lies together.
+    /// An approximate upper bound on memory use, in bytes. A document with a few changes takes about 20 kB. A large one takes less than
+    /// this estimate, because Automerge compresses similar operations.
     pub fn memory(&self) -> usize {
         let stats = self.doc.stats();
         let each =
@@ -72,38 +72,37 @@ impl Loaded {
         (16 * 1024_usize).saturating_add(each(stats.num_ops, 48)).saturating_add(each(stats.num_changes, 200))
     }
 
-    /// Changes that are here and do not show, since what they stand on is not: it was cleared by somebody who had not seen
-    /// them.
+    /// The number of stored changes that are not visible because their dependencies are missing. A concurrent clear causes this.
     pub fn strays(&self) -> usize {
         self.pieces.iter().filter(|piece| !self.shows(piece.hash())).count()
     }
 
-    /// Whether a change, and so all that it stands on, is in the document.
+    /// Whether a change, and therefore all of its ancestors, is in the document.
     pub(super) fn shows(&self, hash: &ChangeHash) -> bool {
         self.doc.get_change_meta_by_hash(hash).is_some()
     }
 
-    /// An edit was written, and led to this state, as [`ReadRows::state`] numbers them. `edits` is what [`Loaded::edits`] said right after the edit: if there
-    /// were others since then, nobody knows.
+    /// Records that an edit was written and led to `state` (see [`ReadRows::state`]). `edits` is the value of [`Loaded::edits`] right after
+    /// that edit. The call has no effect if other edits followed.
     pub const fn written(&mut self, edits: u64, state: u64) {
         if self.edits == edits {
             self.in_step = Some(state);
         }
     }
 
-    /// How many edits it has seen, those included that were not written in the end.
+    /// The number of edits so far, including those that were never written.
     pub const fn edits(&self) -> u64 {
         self.edits
     }
 
-    /// The document is not what the rows say any more, until the edit is written.
+    /// Marks the document as different from the rows, until the edit is written.
     pub(super) const fn edited(&mut self) {
         self.edits += 1;
         self.in_step = None;
     }
 
-    /// Takes in what has changed in the rows since the last time. Says whether anything had. Reads the keys of all rows,
-    /// unless nothing was written since then.
+    /// Applies what changed in the rows since the last call, and returns whether anything did. Reads the keys of all rows, unless nothing
+    /// was written since then.
     pub fn refresh<R: ReadRows>(&mut self, rows: &R) -> Result<bool, R::Error> {
         let state = rows.state();
         if state.is_some() && state == self.in_step {
@@ -129,7 +128,7 @@ impl Loaded {
         Ok(true)
     }
 
-    /// Forgets what is in memory and reads everything again.
+    /// Discards the document in memory and reads all rows again.
     pub(super) fn reload<R: ReadRows>(&mut self, rows: &R) -> Result<(), R::Error> {
         let found = Pieces::read(self.view.object(), rows, &BTreeSet::new())?;
         self.forget();
@@ -140,23 +139,23 @@ impl Loaded {
         Ok(())
     }
 
-    /// Removes all of the document that the rows show, its history too.
+    /// Removes all rows of the document, including its history.
     pub fn clear<W: WriteRows>(&mut self, rows: &mut W) -> Result<(), W::Error> {
         self.view.clear(rows)?;
         self.forget();
         Ok(())
     }
 
-    /// Lets go of everything, also of the actor: numbers that were given to changes that are gone are not given again.
+    /// Discards the document and its actor, so that the sequence numbers of discarded changes are never reused.
     pub(super) fn forget(&mut self) {
         let empty = Self::counting(self.view.clone(), self.doc.text_encoding());
         *self = Self { edits: self.edits + 1, ..empty };
     }
 
-    /// Takes in changes; false if two of them cannot be in one document. What is not what its row says is left out.
+    /// Applies new pieces. Returns `false` if they cannot be in one document. Skips pieces whose bytes do not match their key.
     fn take_in(&mut self, fresh: &[(Piece, Vec<u8>)]) -> bool {
         self.proven &= fresh.is_empty();
-        // Into an empty document a saved one is taken as it is; into any other all its changes are, and mostly none is new.
+        // An empty document can adopt a saved one directly. Otherwise apply single changes first, so that a costly merge is rarely needed.
         let begun = !self.doc.is_empty() || self.saved(fresh);
         begun && self.changes(fresh) && self.saved(fresh)
     }
@@ -180,7 +179,7 @@ impl Loaded {
         })
     }
 
-    /// Whether everything that it shows is in its rows.
+    /// Whether every change in the document is still in its rows.
     fn is_covered(&self) -> bool {
         let saved = self.pieces.iter().filter(|piece| matches!(piece, Piece::Saved(_)));
         let heads: Vec<ChangeHash> =
@@ -190,20 +189,19 @@ impl Loaded {
     }
 }
 
-/// Lets Automerge look at what somebody else may have made up: it panics at some of what it should refuse. What it was about
-/// is not to be used any more then.
+/// Runs Automerge on untrusted input, and catches its panics on some invalid data. After `None`, discard the data that `look` used.
 pub(super) fn guarded<T>(look: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(look)).ok()
 }
 
-/// The change in a row, if that is what it holds.
+/// Decodes a change, if it matches the hash in its key.
 fn change((piece, bytes): &(Piece, Vec<u8>)) -> Option<Change> {
     let Piece::Change(hash) = piece else { return None };
     let change = guarded(|| Change::try_from(&bytes[..]).ok()).flatten();
     change.filter(|change| change.hash() == *hash)
 }
 
-/// The document in a row, if that is what it holds.
+/// Loads a saved document, if its head matches the hash in its key.
 fn saved((piece, bytes): &(Piece, Vec<u8>), units: TextEncoding) -> Option<Automerge> {
     let Piece::Saved(hash) = piece else { return None };
     let loaded = guarded(|| {
@@ -215,16 +213,17 @@ fn saved((piece, bytes): &(Piece, Vec<u8>), units: TextEncoding) -> Option<Autom
 }
 
 impl Piece {
-    /// Whether bytes are what the piece says that they are.
+    /// Whether `bytes` decode and match the hash of this piece.
     pub(super) fn is_sound(&self, bytes: &[u8]) -> bool {
         let named = (*self, bytes.to_vec());
         change(&named).is_some() || saved(&named, TextEncoding::UnicodeCodePoint).is_some()
     }
 }
 
-/// The document that follows from rows of which some exclude each other, or are more than Automerge can bear. Of two changes
-/// that one actor gave one number, that with the larger hash; what is refused by itself takes nothing else along. It
-/// depends on the rows alone, not on the order in which they came.
+/// Builds a document from pieces that conflict or that Automerge rejects.
+///
+/// Of two changes with the same actor and sequence number, the larger hash wins. A rejected change does not affect unrelated ones. The
+/// result depends only on the rows, not on their order of arrival.
 fn settled(pieces: &[(Piece, Vec<u8>)], units: TextEncoding) -> Automerge {
     let single = pieces.iter().filter_map(change);
     let saved = pieces.iter().filter_map(|piece| saved(piece, units)).flat_map(|doc| doc.get_changes(&[]));
@@ -240,7 +239,7 @@ fn settled(pieces: &[(Piece, Vec<u8>)], units: TextEncoding) -> Automerge {
     doc
 }
 
-/// Those whose past is whole, each behind what it stands on; then the others, which wait in the document for what is missing.
+/// Sorts changes so that dependencies come first. Changes with missing dependencies go last, and stay queued in the document.
 fn in_order(mut changes: Vec<Change>) -> Vec<Change> {
     changes.sort_by_key(|change| (change.start_op(), change.hash()));
     let (mut ordered, mut known) = (Vec::new(), BTreeSet::new());
@@ -261,7 +260,7 @@ fn in_order(mut changes: Vec<Change>) -> Vec<Change> {
     }
 }
 
-/// Adds changes that are in order, all but those that Automerge cannot bear and what stands on them.
+/// Applies ordered changes, except those that Automerge rejects and their dependents.
 fn add(doc: &mut Automerge, changes: &[Change]) {
     let mut with = doc.clone();
     if guarded(|| with.apply_changes(changes.to_vec()).is_ok()) == Some(true) {

@@ -1,40 +1,41 @@
 //! The document: Automerge's JSON and text, inside a space.
 //!
-//! Problem: text and nested data that people edit at once, down to the character, with a history. Rows that are replaced
-//! whole are the wrong tool for it; Automerge is a good one, and has a store, a sync and a clock of its own, which a space
-//! has already.
+//! Problem: people edit text and nested data concurrently, character by character, and want a history. Rows that are replaced whole do not
+//! suit that. Automerge does, but it brings its own store, sync and clock, which a space already has.
 //!
-//! Idea: only Automerge's *changes* are used, as payloads. A change is named by its hash, and a row that is named by what it
-//! holds never conflicts: it is there or not. So core moves, stores and proves documents as it does everything else, and
-//! never loads one. Whoever reads one loads it ([`Loaded`]) and from then on takes in only the rows that are new.
+//! Idea: use only Automerge's *changes*, as payloads. Each row is keyed by the hash of its change, so rows never conflict. The engine
+//! syncs, stores and verifies documents like any other rows, and never loads one. A reader loads the document once ([`Loaded`]), and then
+//! applies only new rows.
 //!
 //! | element | payload |
 //! |---|---|
 //! | 0, hash of a change | the change, in Automerge's format |
-//! | 1, hash of a change | all that this change stands on, and itself, as a saved Automerge document |
+//! | 1, hash of a change | the change and all its ancestors, as a saved Automerge document |
 //! | either, number of the part, count of parts | a part, if it is too large for one row |
 //!
-//! **Compaction.** A change in 32 is a *boundary* (one in n/8 of n changes if that is rarer, up to one in 1024): five and more
-//! zero bits at the beginning of its hash say so, hence everywhere alike. Who makes one puts in the same transaction the document as it
-//! is then, and removes the rows whose changes are in it. Nobody else ever makes that row, since a change has one author, and
-//! what its author had not seen stays: a removal kills only what its writer saw, and only changes that the document
-//! *shows* are removed, not whatever else lies in its rows. The idea of boundaries by hash is that of Sedimentree (Ink and
-//! Switch, Beelay, 2024). So up to some ten thousand changes each is saved again some ten times; beyond that the
-//! work grows with the document, and it pays to write more at once.
+//! **Compaction.** One change in 32 is a *boundary*. In a document of n changes it is one in n/8 if that is rarer, down to one in 1024. A
+//! boundary has five or more leading zero bits in its hash, so all replicas agree on it. The idea is from Sedimentree (Ink and Switch,
+//! Beelay, 2024).
 //!
-//! **Who writes.** Automerge numbers the changes of an *actor*, and two changes of one number can never meet. An actor is
-//! here the replica id and the time of its first edit since the document was loaded, so neither a copied store nor a commit
-//! that failed can give a number twice. An actor costs 24 bytes in each row that has a change of its own. Should two changes
-//! of one number meet all the same, since a machine was restored with the document in its memory, the larger hash shows, on
-//! every replica.
+//! The author of a boundary saves the whole document in the same transaction, and removes the rows of the changes in it. A change has one
+//! author, so no other replica writes that row. Concurrent changes survive, because a removal kills only what its writer saw. Stored
+//! changes that are not part of the document also stay. Up to about ten thousand changes, each change is saved again about ten times.
+//! Beyond that the work grows with the document, so larger edits are more efficient.
 //!
-//! **Containers.** In Automerge, two devices that each make a text `body` make two texts, of which one is hidden. Here the
-//! first use of a path makes it by a change that is the same everywhere (`containers.rs`), so both write into one text.
+//! **Actors.** Automerge numbers the changes of an *actor*, and a document cannot hold two changes with the same number. Here an actor is
+//! the replica id plus the time of its first edit since the document was loaded. So neither a copied store nor a failed commit can reuse a
+//! number. An actor costs 24 bytes in each row that holds one of its changes. A number can still be reused if a machine is restored with
+//! the document in memory. The change with the larger hash then wins on every replica.
 //!
-//! Concurrent cases: those of Automerge. *Edits of one text*: both, and what each wrote in a row stays together. *Two values
-//! at one key*: one shows, [`automerge::ReadDoc::get_all`] has the others. *Edit and removal of what it is in*: removed.
-//! *Edit and [`DocumentView::clear`]*: the rows that the clear saw are gone, and an edit that needs them does not show; it is
-//! kept ([`Loaded::strays`]) and shows if they come back.
+//! **Containers.** In Automerge, two devices that each create a text `body` create two texts, and one is hidden. Here the first use of a
+//! path creates it with a deterministic change (`containers.rs`), so both devices write into one text.
+//!
+//! Concurrent cases are those of Automerge:
+//! * *Edits of one text*: both apply, and consecutive characters of one writer stay together.
+//! * *Two values at one key*: one is visible, and [`automerge::ReadDoc::get_all`] returns the others.
+//! * *Edit and removal of its container*: the removal wins.
+//! * *Edit and [`DocumentView::clear`]*: the rows that the clear saw are removed, and an edit that depends on them is hidden. The edit is
+//!   kept ([`Loaded::strays`]), and becomes visible if those rows return.
 //!
 //! Sources: Kleppmann, Beresford, A conflict-free replicated JSON datatype (arXiv 1608.03960); Litt, Lim, Kleppmann, van
 //! Hardenberg, Peritext (CSCW 2022), for marks.
@@ -70,7 +71,7 @@ view!(
     DocumentView, DOCUMENT
 );
 
-/// A [`DocumentView`] that stands alone. It loads the document for each call.
+/// A standalone [`DocumentView`]. It loads the document for each call.
 pub type Document = Standalone<DocumentView>;
 
 impl From<AutomergeError> for DataError {
@@ -79,13 +80,13 @@ impl From<AutomergeError> for DataError {
     }
 }
 
-/// An error that says what is wrong with a document, or with what is asked of it.
+/// An error about a document or a request on it.
 fn wrong(what: impl Into<String>) -> DataError {
     DataError::Document(what.into().into())
 }
 
 impl DocumentView {
-    /// The document as it is.
+    /// Loads the document from the rows.
     pub fn load<R: ReadRows>(&self, rows: &R) -> Result<Loaded, R::Error> {
         let mut loaded = Loaded::new(self.clone());
         loaded.refresh(rows)?;
@@ -94,12 +95,12 @@ impl DocumentView {
 }
 
 impl Document {
-    /// The document as it is.
+    /// Loads the document from the rows.
     pub fn load(&self) -> Loaded {
         self.view().load(self.rows()).expect("a whole document can be read")
     }
 
-    /// Edits it as one change; see [`Loaded::edit`].
+    /// Edits the document as one change; see [`Loaded::edit`].
     pub fn edit<T>(
         &mut self,
         act: impl FnOnce(&mut automerge::transaction::Transaction<'_>) -> Result<T, DataError>,

@@ -1,4 +1,4 @@
-//! Which deleted letters the letters of an undo stand for.
+//! Links the letters that an undo restores to the deleted originals.
 //!
 //! Automerge cannot revive a letter, so an undo inserts a copy. Older undo steps, also those of other devices, still name
 //! the original. The message of the undo's change links the two: see docs/format.md.
@@ -9,7 +9,7 @@ use alloc::vec::Vec;
 
 use automerge::{ActorId, Automerge};
 
-/// How the message of a change with copies begins.
+/// The message prefix of a change that inserts copies.
 pub(super) const MESSAGE: &str = "rejoin/restores";
 
 /// The operation that inserted a letter: its actor and counter.
@@ -73,7 +73,7 @@ impl Origins {
         Self(runs)
     }
 
-    /// The letter that a copy stands for. Any other letter stands for itself.
+    /// The original of a copy. Any other letter is its own original.
     pub(super) fn original(&self, letter: LetterId) -> LetterId {
         match self.0.range(..=&letter).next_back() {
             Some(((actor, first), run)) if *actor == letter.0 && letter.1 - first < run.length => {

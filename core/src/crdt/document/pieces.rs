@@ -1,4 +1,4 @@
-//! Changes and saved documents in rows: one row each, or several where one would be too large.
+//! Stores changes and saved documents in rows: one row each, or several parts if one row is too small.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -8,22 +8,22 @@ use automerge::ChangeHash;
 
 use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows};
 
-/// Largest part: some of them fit into a delta beside the change that they belong to.
+/// Largest part. Several parts fit into one delta together with their change.
 const PART: usize = 240 * 1024;
-/// Bytes of a name in an element.
+/// Bytes of the tag and hash in an element.
 const NAME: usize = 33;
 
-/// What rows of a document hold.
+/// One stored unit of a document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Piece {
     /// One change.
     Change(ChangeHash),
-    /// A change and all that it stands on.
+    /// A saved document: a change and all of its ancestors.
     Saved(ChangeHash),
 }
 
 impl Piece {
-    /// The change that names it.
+    /// The hash that identifies the piece.
     pub(super) const fn hash(&self) -> &ChangeHash {
         let (Self::Change(hash) | Self::Saved(hash)) = self;
         hash
@@ -44,7 +44,7 @@ impl Piece {
         element
     }
 
-    /// The piece of a row, and which part of how many the row is.
+    /// Parses an element into its piece, part number and part count.
     fn of(element: &[u8]) -> Option<(Self, u8, u8)> {
         let (name, part) = element.split_at_checked(NAME)?;
         let hash = ChangeHash(name[1..].try_into().ok()?);
@@ -60,7 +60,7 @@ impl Piece {
         }
     }
 
-    /// Writes it.
+    /// Writes the piece, in parts if necessary.
     pub(super) fn put<W: WriteRows>(
         &self,
         object: &Object,
@@ -80,20 +80,20 @@ impl Piece {
     }
 }
 
-/// What lies in the rows of a document.
+/// The pieces in the rows of a document.
 #[derive(Debug, Default)]
 pub(super) struct Pieces {
-    /// The rows, by what they hold. What is there in part is not here.
+    /// The row keys of each complete piece. Pieces with missing parts are left out.
     pub(super) rows: BTreeMap<Piece, Vec<RowKey>>,
-    /// The bytes of those that were not known yet, also of several entries of one row.
+    /// The bytes of the pieces that were not known yet. A row with several entries appears several times.
     pub(super) fresh: Vec<(Piece, Vec<u8>)>,
 }
 
-/// The rows of a piece in parts, by their number.
+/// The rows of a split piece, by part number.
 type Parts = BTreeMap<u8, (RowKey, Vec<u8>)>;
 
 impl Pieces {
-    /// Reads all rows; gives the bytes only of those that are not `known`.
+    /// Reads all rows, but keeps the bytes only of pieces that are not `known`.
     pub(super) fn read<R: ReadRows>(
         object: &Object,
         rows: &R,
@@ -115,7 +115,7 @@ impl Pieces {
                     let part = (key.clone(), bytes.map(|bytes| bytes.to_vec()).unwrap_or_default());
                     parted.entry((piece, count)).or_default().insert(number, part);
                 }
-                // Of a version to come.
+                // A row from a future version.
                 None => {}
             }
             ControlFlow::Continue(())
@@ -131,7 +131,7 @@ impl Pieces {
         Ok(pieces)
     }
 
-    /// Those that are there whole.
+    /// The complete pieces.
     pub(super) fn live(&self) -> BTreeSet<Piece> {
         self.rows.keys().copied().collect()
     }

@@ -16,7 +16,7 @@ use super::origins::{Copies, LetterId, Origins};
 use crate::limits::DELTA_BYTES;
 use crate::row::{DataError, RowKey, Undone, WriteRows};
 
-/// Most bytes that one undo restores in a text: its change must fit in a transaction.
+/// Maximum bytes that one undo restores in a text. Its change must fit in a transaction.
 const RESTORED_BYTES: usize = DELTA_BYTES / 2;
 
 #[derive(Clone, Copy, PartialEq, Eq)]

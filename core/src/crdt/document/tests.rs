@@ -1,4 +1,4 @@
-//! Documents over rows in memory: apart and together, saved whole, damaged, and at their limits.
+//! Tests of documents over rows in memory: concurrency, compaction, damaged rows and limits.
 
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString};
@@ -23,13 +23,13 @@ fn loaded(document: &Document) -> Loaded {
     document.load()
 }
 
-/// Everything in the rows that the document does not show.
+/// The number of stored changes that the document does not show.
 fn hidden(document: &Document) -> usize {
     loaded(document).strays()
 }
 
 #[test]
-fn two_devices_that_write_a_text_apart_write_one_text() {
+fn concurrent_first_writes_share_one_text() {
     let (mut a, mut b) = (Document::new(A), Document::new(B));
     a.splice("note/body", 0, 0, "from a. ").unwrap();
     b.splice("note/body", 0, 0, "from b. ").unwrap();
@@ -39,12 +39,12 @@ fn two_devices_that_write_a_text_apart_write_one_text() {
     assert_eq!(Some(both.clone()), b.text("note/body"));
     assert!(both.contains("from a. ") && both.contains("from b. "), "{both}");
     assert_eq!(a, b);
-    // The changes that make the map and the text are rows that both wrote; each is there once.
+    // Both devices wrote the changes that create the map and the text. Each appears once.
     assert_eq!(history(loaded(&a).doc()).iter().filter(|edit| edit.author.is_none()).count(), 2);
 }
 
 #[test]
-fn a_container_that_was_removed_is_made_anew() {
+fn a_removed_container_can_be_created_again() {
     let mut a = Document::new(A);
     a.splice("body", 0, 0, "old").unwrap();
     a.write(|view, rows| view.load(rows)?.remove(rows, "body")).unwrap();
@@ -58,7 +58,7 @@ fn a_container_that_was_removed_is_made_anew() {
 }
 
 #[test]
-fn values_go_in_and_come_out_and_what_is_there_is_not_written_over_by_a_text() {
+fn values_round_trip_and_a_splice_does_not_overwrite_a_value() {
     let mut a = Document::new(A);
     let value = Value::Map(
         [
@@ -89,11 +89,11 @@ fn values_go_in_and_come_out_and_what_is_there_is_not_written_over_by_a_text() {
     assert_eq!(error, DataError::OutOfList { index: 5, length: 2 });
     let error = a.splice("note", 1, 0, "x").unwrap_err();
     assert!(error.to_string().contains("the text ends at 0"), "{error}");
-    assert_eq!(a.text("note"), None, "what failed left nothing behind");
+    assert_eq!(a.text("note"), None, "the failed edit left nothing behind");
     assert!(a.splice("a//b", 0, 0, "x").is_err() && a.splice("", 0, 0, "x").is_err());
 }
 
-/// Reading it ran out of stack, and whoever did had no way to notice.
+/// Regression: reading such a document overflowed the stack, which the caller could not catch.
 #[test]
 fn a_document_that_is_nested_too_deep_is_an_error_and_its_parts_can_be_read() {
     let mut doc = automerge::Automerge::new();
@@ -109,9 +109,9 @@ fn a_document_that_is_nested_too_deep_is_an_error_and_its_parts_can_be_read() {
     assert_eq!(super::value(&doc, "beside"), Ok(Some(1.into())));
 }
 
-/// One such edit in 32 is one at which a document is saved whole, and then both were too much for a transaction.
+/// Regression: when a large edit was a boundary, the edit and the saved document did not fit into one transaction.
 #[test]
-fn a_large_edit_has_room_for_itself() {
+fn a_large_edit_at_a_boundary_fits_into_a_transaction() {
     let mut found = false;
     // Seed 104 gives the first such edit.
     for seed in rejoin_testkit::sample_or(102, 0)..1000_u32 {
@@ -135,7 +135,7 @@ fn a_large_edit_has_room_for_itself() {
     assert!(found);
 }
 
-/// Types so many letters, one change each; says which of the changes were boundaries.
+/// Types `count` letters, one change each. Returns how many of the changes were boundaries.
 fn type_letters(document: &mut Document, loaded: &mut Loaded, count: usize) -> usize {
     let mut boundaries = 0;
     for n in 0..count {
@@ -148,7 +148,7 @@ fn type_letters(document: &mut Document, loaded: &mut Loaded, count: usize) -> u
 }
 
 #[test]
-fn a_document_of_many_changes_lies_in_few_rows_and_reads_the_same() {
+fn compaction_keeps_few_rows_and_the_same_content() {
     let mut a = Document::new(A);
     let mut kept = Loaded::new(a.view().clone());
     let boundaries = type_letters(&mut a, &mut kept, 500);
@@ -159,8 +159,8 @@ fn a_document_of_many_changes_lies_in_few_rows_and_reads_the_same() {
     assert_eq!(version(fresh.doc()), version(kept.doc()));
     assert_eq!(history(fresh.doc()).len(), 501);
     assert_eq!(super::text(fresh.doc(), "body"), super::text(kept.doc(), "body"));
-    assert_eq!(fresh.pieces, kept.pieces, "who writes knows its rows without reading them");
-    // Somebody who kept up with it, a few changes at a time, has it too.
+    assert_eq!(fresh.pieces, kept.pieces, "the writer tracks its pieces correctly");
+    // A replica that follows a few changes at a time gets the same document.
     let mut b = Document::new(B);
     let mut follower = Loaded::new(b.view().clone());
     for _ in 0..20 {
@@ -173,11 +173,11 @@ fn a_document_of_many_changes_lies_in_few_rows_and_reads_the_same() {
 }
 
 #[test]
-fn more_changes_than_a_transaction_removes_go_in_several() {
+fn a_large_compaction_takes_several_transactions() {
     let mut a = Document::new(A);
     let mut kept = Loaded::new(a.view().clone());
     kept.refresh(a.rows()).unwrap();
-    // Changes that lie about, as if no boundary had come for long.
+    // Many uncompacted changes, as if no boundary had occurred for a long time.
     let mut other = kept.doc().as_ref().clone();
     for n in 0..3500_i64 {
         let mut tx = other.transaction();
@@ -201,14 +201,14 @@ fn more_changes_than_a_transaction_removes_go_in_several() {
 }
 
 #[test]
-fn what_a_compaction_had_not_seen_stays_and_shows() {
+fn changes_concurrent_with_a_compaction_survive() {
     let mut a = Document::new(A);
     a.splice("body", 0, 0, "start").unwrap();
     let mut b = a.fork(B);
     let mut c = a.fork(C);
     b.splice("body", 5, 0, " b").unwrap();
     assert!(a.write(|view, rows| view.load(rows)?.save(rows)).unwrap());
-    assert_eq!(a.rows().iter().count(), 2, "the last change, and all of it");
+    assert_eq!(a.rows().iter().count(), 2, "the last change and the saved document");
     c.splice("body", 5, 0, " c").unwrap();
     assert!(c.write(|view, rows| view.load(rows)?.save(rows)).unwrap());
     a.merge(&b);
@@ -217,16 +217,16 @@ fn what_a_compaction_had_not_seen_stays_and_shows() {
     assert_eq!(hidden(&a), 0);
     let text = a.text("body").unwrap();
     assert!(text.contains(" b") && text.contains(" c"), "{text}");
-    // Two heads: a change that stands on both is what the next one is named by.
+    // With two heads, a new change that depends on both names the saved document.
     assert!(a.write(|view, rows| view.load(rows)?.save(rows)).unwrap());
     assert_eq!((a.rows().iter().count(), a.text("body")), (2, Some(text)));
     let before = a.version_vector().clone();
     assert!(a.write(|view, rows| view.load(rows)?.save(rows)).unwrap());
-    assert_eq!(*a.version_vector(), before, "there is nothing left to do");
+    assert_eq!(*a.version_vector(), before, "a second save writes nothing");
     assert!(!Document::new(A).write(|view, rows| view.load(rows)?.save(rows)).unwrap());
 }
 
-/// The mistake that the rule is there against: a document that was loaded before, saved over all rows that are there now.
+/// The bug that compaction must avoid: replacing all current rows with a stale document.
 fn save_carelessly(document: &mut Document, stale: &Loaded) {
     let head = stale.doc().get_heads()[0];
     let bytes = stale.doc().save();
@@ -239,7 +239,7 @@ fn save_carelessly(document: &mut Document, stale: &Loaded) {
 }
 
 #[test]
-fn a_compaction_of_what_was_not_read_loses_a_change_and_that_is_noticed() {
+fn compaction_refreshes_a_stale_document_first() {
     let mut a = Document::new(A);
     a.splice("body", 0, 0, "start").unwrap();
     let stale = loaded(&a);
@@ -249,14 +249,14 @@ fn a_compaction_of_what_was_not_read_loses_a_change_and_that_is_noticed() {
     let mut careless = a.fork(C);
     save_carelessly(&mut careless, &stale);
     assert_eq!(careless.text("body"), Some("start".into()), "the change of b is lost");
-    // The real one takes in what is there first.
+    // The real compaction refreshes the document first.
     let mut stale = stale;
     assert!(a.write(|_, rows| stale.save(rows)).unwrap());
     assert_eq!(a.text("body"), Some("start b".into()));
 }
 
 #[test]
-fn a_clear_is_seen_by_who_has_it_in_memory_and_an_edit_beside_it_is_kept_for_later() {
+fn a_clear_empties_a_loaded_document_and_keeps_a_concurrent_edit() {
     let mut a = Document::new(A);
     let mut kept = Loaded::new(a.view().clone());
     type_letters(&mut a, &mut kept, 3);
@@ -268,7 +268,7 @@ fn a_clear_is_seen_by_who_has_it_in_memory_and_an_edit_beside_it_is_kept_for_lat
     b.splice("body", 0, 0, "late ").unwrap();
     a.merge(&b);
     assert_eq!((a.text("body"), hidden(&a)), (None, 1));
-    // It begins anew under other numbers, and what comes back shows again.
+    // The document restarts under a new actor. Changes that return become visible again.
     a.splice("body", 0, 0, "new").unwrap();
     assert_eq!(a.text("body"), Some("new".into()));
     let mut lost = before;
@@ -293,15 +293,15 @@ fn changes_of_a_transaction_that_failed_are_not_in_memory_either() {
     a.write(|_, rows| kept.splice(rows, "body", 0, 0, "kept ")).unwrap();
     assert_eq!(a.text("body"), Some("kept ba".into()));
     assert_eq!(super::text(kept.doc(), "body"), Ok(Some("kept ba".into())));
-    assert_eq!(actors(&loaded(&a)), before + 1, "a number is not given to two changes");
+    assert_eq!(actors(&loaded(&a)), before + 1, "a new actor avoids reusing a sequence number");
 }
 
 #[test]
-fn of_two_changes_with_one_number_the_larger_hash_shows_everywhere() {
+fn the_larger_hash_wins_for_a_duplicate_sequence_number() {
     let mut a = Document::new(A);
     let mut kept = Loaded::new(a.view().clone());
     type_letters(&mut a, &mut kept, 2);
-    // A machine that was saved with the document in its memory, and ran on twice.
+    // A machine image with the document in memory is resumed twice.
     let twins: Vec<(Document, String)> = ["left", "right"]
         .into_iter()
         .map(|word| {
@@ -315,7 +315,7 @@ fn of_two_changes_with_one_number_the_larger_hash_shows_everywhere() {
         .collect();
     let hashes: Vec<_> = twins.iter().map(|(twin, word)| (twin.load().doc().get_heads()[0], word)).collect();
     let (_, winner) = hashes.iter().max().unwrap();
-    // Under a name of its own each row arrives, in either order.
+    // The two changes have different row keys, and arrive in either order.
     let rows: Vec<_> = twins.iter().map(|(twin, _)| changes(twin)).collect();
     for order in [[0, 1], [1, 0]] {
         let mut reader = Document::new(B);
@@ -329,15 +329,15 @@ fn of_two_changes_with_one_number_the_larger_hash_shows_everywhere() {
         let text = super::text(follower.doc(), "body").unwrap().unwrap();
         assert!(text.starts_with(winner.as_str()), "{text}");
         assert_eq!((reader.text("body").unwrap(), follower.strays()), (text, 1));
-        // Whoever goes on, goes on from what shows.
+        // Later edits build on the winning change.
         reader.splice("body", 0, 0, "and ").unwrap();
         assert!(reader.text("body").unwrap().starts_with("and "));
     }
 }
 
-/// Rows that wait for a change were forgotten when two others had one number, and did not show when it came.
+/// Regression: resolving a duplicate sequence number dropped queued changes, so they stayed hidden when their dependency arrived.
 #[test]
-fn what_waits_for_a_change_shows_when_it_comes_whatever_was_settled_before() {
+fn a_queued_change_survives_a_duplicate_sequence_number() {
     let [first, then] = <[_; 2]>::try_from(puts(1, &["first", "then"])).unwrap();
     let twins = ["left", "right"].into_iter().flat_map(|name| puts(2, &[name]));
     let (mut reader, mut follower) = (Document::new(B), Loaded::new(Document::new(B).view().clone()));
@@ -349,7 +349,7 @@ fn what_waits_for_a_change_shows_when_it_comes_whatever_was_settled_before() {
     assert_eq!(version(follower.doc()), version(loaded(&reader).doc()));
 }
 
-/// The changes of an actor that puts something under each name.
+/// The changes of an actor that puts a value under each name.
 fn puts(actor: u8, names: &[&str]) -> Vec<(Piece, Vec<u8>)> {
     let mut doc = automerge::Automerge::new().with_actor(automerge::ActorId::from([actor; 4]));
     for name in names {
@@ -363,9 +363,9 @@ fn puts(actor: u8, names: &[&str]) -> Vec<(Piece, Vec<u8>)> {
         .collect()
 }
 
-/// Somebody made up a change under the name of the one that makes `body`: nobody could write there any more.
+/// Regression: a forged change with the actor of the change that creates `body` blocked all writes to that path.
 #[test]
-fn a_text_is_written_though_the_name_of_what_makes_it_is_taken() {
+fn a_forged_container_actor_does_not_block_a_text() {
     let maker = super::containers::change(&["body".to_string()], ObjType::Text);
     let mut doc = automerge::Automerge::new().with_actor(maker.actor_id().clone());
     let mut tx = doc.transaction();
@@ -380,13 +380,13 @@ fn a_text_is_written_though_the_name_of_what_makes_it_is_taken() {
     assert_eq!((a.text("body"), a.text("other")), (Some("Hello!".into()), Some(String::new())));
 }
 
-/// What lies in the rows of a document.
+/// The pieces in the rows of a document.
 fn changes(document: &Document) -> Vec<(Piece, Vec<u8>)> {
     super::pieces::Pieces::read(document.view().object(), document.rows(), &BTreeSet::new()).unwrap().fresh
 }
 
 #[test]
-fn rows_that_are_not_what_they_say_are_passed_over() {
+fn rows_that_do_not_match_their_hash_are_skipped() {
     let mut a = Document::new(A);
     a.splice("body", 0, 0, "sound").unwrap();
     let sound = changes(&a);
@@ -409,9 +409,9 @@ fn rows_that_are_not_what_they_say_are_passed_over() {
 }
 
 #[test]
-fn a_change_too_large_for_a_row_lies_in_several() {
+fn a_change_too_large_for_a_row_is_split() {
     let mut a = Document::new(A);
-    // What does not compress, else it would fit.
+    // The text must be incompressible, or it would fit into one row.
     let mut seed = 1_u32;
     let long: String = (0..300_000)
         .map(|_| {
@@ -420,12 +420,12 @@ fn a_change_too_large_for_a_row_lies_in_several() {
         })
         .collect();
     a.splice("body", 0, 0, &long).unwrap();
-    assert_eq!(a.rows().iter().count(), 3, "the text in two, and what makes it");
+    assert_eq!(a.rows().iter().count(), 3, "two parts of the text, and its container");
     assert_eq!(a.text("body"), Some(long.clone()));
     a.splice("body", 0, 0, "x").unwrap();
     a.write(|view, rows| view.load(rows)?.save(rows).map(drop)).unwrap();
     assert_eq!(a.text("body").map(|text| text.len()), Some(long.len() + 1));
-    // A part that is missing makes the whole wait.
+    // A piece with a missing part is ignored.
     let mut parts = Vec::new();
     crate::row::ReadRows::scan(a.rows(), a.view().object(), &[], &mut |key, _| {
         parts.extend((key.element().len() > 33).then(|| key.clone()));
@@ -438,7 +438,7 @@ fn a_change_too_large_for_a_row_lies_in_several() {
 }
 
 #[test]
-fn versions_are_read_again_and_name_who_wrote_what() {
+fn old_versions_are_readable_and_edits_have_authors() {
     let mut a = Document::new(A);
     a.splice("body", 0, 0, "one").unwrap();
     let first = version(loaded(&a).doc());
@@ -462,7 +462,7 @@ fn versions_are_read_again_and_name_who_wrote_what() {
     assert!(authors.contains(&Some(B)));
 }
 
-/// A document of which places in texts count UTF-16 units, as JavaScript's strings do.
+/// Loads a document whose text positions count UTF-16 units, as JavaScript strings do.
 fn in_units(document: &Document) -> Loaded {
     let mut loaded = Loaded::counting(document.view().clone(), automerge::TextEncoding::Utf16CodeUnit);
     loaded.refresh(document.rows()).unwrap();
@@ -470,7 +470,7 @@ fn in_units(document: &Document) -> Loaded {
 }
 
 #[test]
-fn places_may_count_units_and_none_is_within_a_character() {
+fn utf16_positions_cannot_split_a_character() {
     let mut a = Document::new(A);
     let mut kept = in_units(&a);
     a.write(|_, rows| kept.splice(rows, "body", 0, 0, "a😀b")).unwrap();
@@ -480,8 +480,8 @@ fn places_may_count_units_and_none_is_within_a_character() {
     }
     a.write(|_, rows| kept.splice(rows, "body", 3, 1, "👩‍🚀")).unwrap();
     a.write(|_, rows| kept.splice(rows, "body", 1, 2, "")).unwrap();
-    assert_eq!(a.text("body"), Some("a👩‍🚀".into()), "who counts characters reads the same");
-    // It is the same after it was loaded, saved, forgotten, or settled.
+    assert_eq!(a.text("body"), Some("a👩‍🚀".into()), "a reader that counts characters agrees");
+    // The units survive saving, clearing and reloading.
     a.write(|_, rows| kept.save(rows).map(drop)).unwrap();
     a.write(|view, rows| view.clear(rows)).unwrap();
     kept.refresh(a.rows()).unwrap();
@@ -519,8 +519,8 @@ fn the_steps_between_two_versions_lead_from_one_text_to_the_other() {
 }
 
 #[test]
-fn containers_are_made_by_the_bytes_that_they_always_were_made_by() {
-    // A change of these would part documents that were begun before from those begun after it.
+fn container_changes_have_stable_hashes() {
+    // If these hashes changed, old and new documents would create different containers.
     let path = ["note".to_string(), "body".to_string()];
     let hashes: Vec<String> =
         [(&path[..1], ObjType::Map), (&path[..], ObjType::Text), (&path[..1], ObjType::List)]
@@ -534,10 +534,10 @@ fn containers_are_made_by_the_bytes_that_they_always_were_made_by() {
     assert_eq!(hashes, before);
 }
 
-/// The change that makes a container stands beside the others, and for one name in 32 it is one at which documents are saved
-/// whole: saved with two heads, all of it could not be read again.
+/// Regression: creating a container adds a second head, and for one name in 32 that change is a boundary. The document was saved with two
+/// heads, and could not be read again.
 #[test]
-fn no_name_of_a_field_loses_what_was_there_before() {
+fn a_container_at_a_boundary_loses_no_content() {
     let is_boundary = |name: &String| {
         let change = super::containers::change(core::slice::from_ref(name), ObjType::Text);
         is_boundary(&change.hash(), 3)
@@ -569,11 +569,11 @@ fn a_document_that_is_cleared_is_empty_in_memory_too() {
 }
 
 #[test]
-fn all_that_automerge_can_do_is_there() {
+fn marks_cursors_and_rollback_work() {
     let mut a = Document::new(A);
     a.splice("body", 0, 0, "bold words").unwrap();
     a.edit(|tx| {
-        let (_, text) = tx.get(ROOT, "body")?.expect("it was made");
+        let (_, text) = tx.get(ROOT, "body")?.expect("the text exists");
         let mark = automerge::marks::Mark::new("bold".into(), true, 0, 4);
         Ok(tx.mark(&text, mark, automerge::marks::ExpandMark::None)?)
     })
@@ -591,5 +591,5 @@ fn all_that_automerge_can_do_is_there() {
     assert!(failed.is_err() && super::value(loaded(&a).doc(), "k").unwrap().is_none());
     let before = a.version_vector().clone();
     a.edit(|_| Ok(())).unwrap();
-    assert_eq!(*a.version_vector(), before, "what changes nothing writes nothing");
+    assert_eq!(*a.version_vector(), before, "an empty edit writes nothing");
 }

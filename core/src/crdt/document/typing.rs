@@ -13,7 +13,7 @@ use super::{Loaded, Splice, Version, content, splices, version, wrong};
 use crate::row::{DataError, WriteRows};
 
 impl Loaded {
-    /// Takes `delete` characters out of a text and puts others in their place. The text is made if there is none.
+    /// Replaces `delete` characters of a text with `insert`. Creates the text if it is missing.
     pub fn splice<W: WriteRows>(
         &mut self,
         rows: &mut W,
@@ -25,7 +25,7 @@ impl Loaded {
         self.splice_all(rows, path, &[Splice { at, delete, insert: insert.into() }])
     }
 
-    /// Changes a text step by step, as one change. The text is made if there is none.
+    /// Applies several splices to a text as one change. Creates the text if it is missing.
     pub fn splice_all<W: WriteRows>(
         &mut self,
         rows: &mut W,
@@ -39,7 +39,7 @@ impl Loaded {
         Ok(())
     }
 
-    /// Makes a text read like this, by the smallest change that does. The text is made if there is none.
+    /// Replaces the content of a text with `new`, using a minimal diff. Creates the text if it is missing.
     pub fn update_text<W: WriteRows>(&mut self, rows: &mut W, path: &str, new: &str) -> Result<(), W::Error> {
         let text = self.text_at(rows, path)?;
         self.edit_text(rows, &text, None, &|tx| Ok(tx.update_text(&text, new).map(|()| None)?))?;

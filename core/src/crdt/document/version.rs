@@ -1,4 +1,4 @@
-//! Versions of a document, and who made them.
+//! Versions and history of a document.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -12,15 +12,15 @@ use crate::error::CodecError;
 use crate::id::{ReplicaId, parse_hex, write_hex};
 use crate::row::DataError;
 
-/// Bytes of an actor that is a replica and a time.
+/// Bytes of an actor that consists of a replica id and a time.
 const ACTOR: usize = 24;
 /// For an edit of an older version, Automerge may put these bytes and a number before the actor.
 const DERIVED: [u8; 4] = [0x13, 0xb2, 0x23, 0x09];
-/// Most changes that a version is named by.
+/// Maximum number of heads in a version.
 const HEADS: usize = 256;
 
-/// A state of a document: everything up to some changes of which none stands on another. It means the same on every
-/// device that has them.
+/// A state of a document, identified by its heads: the changes that no other change depends on. It means the same on every device that has
+/// those changes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version(pub(super) Vec<ChangeHash>);
 
@@ -56,19 +56,19 @@ impl FromStr for Version {
 /// A change of a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Edit {
-    /// The document with it, and with what its author had seen.
+    /// The version with this change and everything that its author had seen.
     pub version: Version,
-    /// Who made it; `None` for a container that everybody makes alike, and for what Automerge itself made.
+    /// The author; `None` for the deterministic creation of a container, and for changes made with plain Automerge.
     pub author: Option<ReplicaId>,
-    /// When, by the author's clock, in seconds since 1970.
+    /// The time by the author's clock, in seconds since 1970.
     pub seconds: i64,
-    /// How many operations it has: characters, puts, removals.
+    /// The number of operations: characters, puts and removals.
     pub operations: u64,
-    /// What its author said of it.
+    /// The author's commit message.
     pub message: Option<String>,
 }
 
-/// The version that a document is.
+/// The current version of a document.
 pub fn version(doc: &Automerge) -> Version {
     Version(doc.get_heads())
 }
@@ -83,7 +83,7 @@ pub(super) fn check_known(doc: &Automerge, version: &Version) -> Result<(), Data
     }
 }
 
-/// A document at a version of it, to be read. A version that was made of changes that are not here is an error.
+/// A copy of the document at a version, for reading. Fails if changes of that version are missing.
 pub fn at(doc: &Automerge, version: &Version) -> Result<Automerge, DataError> {
     check_known(doc, version)?;
     if version.0.is_empty() {
@@ -93,19 +93,19 @@ pub fn at(doc: &Automerge, version: &Version) -> Result<Automerge, DataError> {
     }
 }
 
-/// One step from a text to a later one: so many units go at a place, and others come there.
+/// One edit of a text: deletes some units at a position, and inserts others there.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Splice {
-    /// Where, in the text as the steps before this one left it.
+    /// The position, in the text after all earlier steps.
     pub at: usize,
-    /// How many units go.
+    /// The number of units to delete.
     pub delete: usize,
-    /// What comes.
+    /// The text to insert.
     pub insert: String,
 }
 
 impl Splice {
-    /// Applies the step to a string. Places count characters, and those beyond the end mean the end.
+    /// Applies the step to a string. Positions count characters, and are clamped to the end.
     pub fn apply(&self, text: &mut String) {
         let byte = |text: &str, at| text.char_indices().nth(at).map_or(text.len(), |(byte, _)| byte);
         let start = byte(text, self.at);
@@ -114,8 +114,8 @@ impl Splice {
     }
 }
 
-/// The steps from a text as it was at one version to what it is at another. `None` if they cannot be told: when more than
-/// characters came or went, or a version is not known here.
+/// The steps that turn a text at one version into the text at another. `None` if a version is unknown, or if anything other than characters
+/// was inserted or changed.
 pub fn splices(doc: &Automerge, text: &ObjId, from: &Version, to: &Version) -> Option<Vec<Splice>> {
     let mut versions = from.0.iter().chain(&to.0);
     if versions.any(|hash| doc.get_change_meta_by_hash(hash).is_none()) {
@@ -138,10 +138,10 @@ pub fn splices(doc: &Automerge, text: &ObjId, from: &Version, to: &Version) -> O
     Some(splices)
 }
 
-/// Every change of a document, those first that others stand on.
+/// Every change of a document, dependencies first.
 pub fn history(doc: &Automerge) -> Vec<Edit> {
     let mut changes = doc.get_changes_meta(&[]);
-    // Operations are numbered beyond all that their author had seen.
+    // An operation has a higher number than all operations that its author had seen.
     changes.sort_by_key(|change| (change.start_op, change.hash));
     changes
         .into_iter()
@@ -158,7 +158,7 @@ pub fn history(doc: &Automerge) -> Vec<Edit> {
         .collect()
 }
 
-/// The replica that an actor is.
+/// The replica id in an actor.
 fn author(actor: &[u8]) -> Option<ReplicaId> {
     let derived = actor.strip_prefix(&DERIVED).and_then(<[u8]>::last_chunk::<ACTOR>);
     let actor = derived.map_or(actor, |actor| actor);

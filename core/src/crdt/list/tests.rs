@@ -1,4 +1,4 @@
-//! Lists apart and together: nothing is doubled, lost or mixed up.
+//! Tests that concurrent list operations never duplicate, lose or interleave items.
 
 use alloc::collections::BTreeSet;
 use alloc::vec;
@@ -34,15 +34,15 @@ fn meet(a: &mut List, b: &mut List) {
     assert_eq!(a, b);
 }
 
-/// Two that insert between the newest items of each other, again and again: spots nest, until room is made.
+/// Two replicas keep inserting between each other's newest items. The positions nest until the list rebalances.
 #[test]
-fn there_is_always_room_and_the_order_stays() {
+fn rebalancing_makes_room_and_keeps_the_order() {
     let (mut a, mut b, _) = pair();
     let (mut order, mut moved) = (texts(&a), 0);
     for n in 0..600 {
         let lists = if n % 2 == 0 { [&mut a, &mut b] } else { [&mut b, &mut a] };
         let [writer, other] = lists;
-        // Between the last two, now the one and then the other first.
+        // Insert between the last two items, alternating their order.
         let at = 1 + n / 4 + usize::from(n % 4 > 1);
         writer.insert(at, i64::try_from(n).unwrap()).unwrap();
         order.insert(at, Value::from(i64::try_from(n).unwrap()));
@@ -52,7 +52,7 @@ fn there_is_always_room_and_the_order_stays() {
         assert!(whole.items.iter().all(|placed| placed.spot.as_bytes().len() <= 1024));
         moved = whole.items.iter().filter(|placed| placed.is_moved).count();
     }
-    assert!(moved > 0, "nothing had to move: this tests nothing");
+    assert!(moved > 0, "the test must cause a rebalance");
     let (last, first) = (a.items()[301].id, a.items()[299].id);
     a.move_to(last, 300).unwrap();
     b.move_to(first, 301).unwrap();
@@ -61,8 +61,7 @@ fn there_is_always_room_and_the_order_stays() {
 }
 
 properties! {
-    /// Items that are not moved never change sides, in any state of any replica, and each is inserted where it was
-    /// asked to be.
+    /// Unmoved items keep their relative order in every state of every replica, and each insertion lands at its index.
     fn items_keep_their_order(steps: Vec<(u8, u8, u8)>) -> bool {
         let mut lists = [list(1), list(2), list(3)];
         let mut after: BTreeSet<(ItemId, ItemId)> = BTreeSet::new();
@@ -95,7 +94,7 @@ properties! {
     }
 }
 
-/// People are told how many changes wait: what they add once is one.
+/// Users see the number of pending changes, so one insertion must count as one.
 #[test]
 fn a_new_item_is_one_dot() {
     let (a, ..) = pair();
@@ -103,11 +102,11 @@ fn a_new_item_is_one_dot() {
 }
 
 #[test]
-fn what_each_inserts_in_a_row_stays_together() {
+fn consecutive_insertions_stay_together() {
     let (mut a, mut b, _) = pair();
     for (index, text) in ["1", "2", "3"].into_iter().enumerate() {
         a.insert(1 + index, text).unwrap();
-        // From the last one to the first one.
+        // Insert backwards.
         b.insert(1, ["z", "y", "x"][index]).unwrap();
     }
     meet(&mut a, &mut b);
@@ -117,9 +116,9 @@ fn what_each_inserts_in_a_row_stays_together() {
     assert!(orders.contains(&texts(&a)), "{:?}", texts(&a));
 }
 
-/// What one inserts backwards behind its own item lay on both sides of what another one adds there.
+/// Regression: items inserted backwards at the end of the list interleaved with items that another replica appended.
 #[test]
-fn what_is_inserted_backwards_behind_the_own_end_stays_together() {
+fn backward_insertions_at_the_end_stay_together() {
     let mut a = list(1);
     a.push("a").unwrap();
     let mut b = a.fork(ReplicaId::from_u128(2));
@@ -133,8 +132,8 @@ fn what_is_inserted_backwards_behind_the_own_end_stays_together() {
 }
 
 properties! {
-    /// Whatever the list was before, and whoever wrote it.
-    fn what_two_insert_in_a_row_is_never_mixed(base: Vec<(bool, u8)>, at: u8, forwards: (bool, bool)) -> bool {
+    /// This holds for any earlier content, by any author.
+    fn concurrent_insertions_never_interleave(base: Vec<(bool, u8)>, at: u8, forwards: (bool, bool)) -> bool {
         let mut lists = [list(1), list(2)];
         for (who, place) in base {
             let who = usize::from(who);
@@ -158,7 +157,7 @@ properties! {
 }
 
 #[test]
-fn a_move_against_a_move_is_one_of_them_and_against_an_edit_both() {
+fn one_of_two_moves_wins_and_a_concurrent_edit_applies() {
     let (mut a, mut b, [first, second, _]) = pair();
     a.move_to(first, 2).unwrap();
     b.move_to(first, 1).unwrap();
@@ -174,7 +173,7 @@ fn a_move_against_a_move_is_one_of_them_and_against_an_edit_both() {
 }
 
 #[test]
-fn an_edit_beats_a_removal_where_it_was_seen_and_a_move_does_not() {
+fn an_edit_beats_a_concurrent_removal_and_a_move_does_not() {
     let (mut a, mut b, [first, second, third]) = pair();
     a.move_to(first, 2).unwrap();
     meet(&mut a, &mut b);
@@ -185,14 +184,14 @@ fn an_edit_beats_a_removal_where_it_was_seen_and_a_move_does_not() {
     meet(&mut a, &mut b);
     assert_eq!(texts(&a), values(&["c", "A"]));
     assert_eq!(a.view().get(a.rows(), second).unwrap(), None);
-    // What the move left behind goes with the next removal.
+    // The next removal deletes the leftover move row.
     assert_eq!(a.rows().iter().count(), 3);
     a.remove(third).unwrap();
     assert_eq!(a.rows().iter().count(), 1);
     assert_eq!(texts(&a), values(&["A"]));
 }
 
-/// Whoever inserts where an item was takes its spot; who had changed that item meanwhile keeps it there too.
+/// An insertion can reuse the position of a removed item, which a concurrent edit then restores.
 #[test]
 fn between_two_items_at_one_spot_there_is_room() {
     let (mut a, mut b, [.., last]) = pair();
@@ -208,7 +207,7 @@ fn between_two_items_at_one_spot_there_is_room() {
 }
 
 #[test]
-fn what_is_not_there_is_an_error_or_nothing() {
+fn operations_on_a_missing_item_write_nothing() {
     let (mut a, _, [first, ..]) = pair();
     a.remove(first).unwrap();
     let seen = a.version_vector().clone();
@@ -221,14 +220,14 @@ fn what_is_not_there_is_an_error_or_nothing() {
 }
 
 #[test]
-fn a_copy_that_nobody_noticed_inserts_items_of_its_own() {
+fn an_undetected_copy_creates_different_item_ids() {
     let (a, _, _) = pair();
     let inserted = ["x", "y"].map(|text| a.clone().push(text).unwrap());
     assert_ne!(inserted[0], inserted[1]);
 }
 
 #[test]
-fn rows_of_strangers_are_left_out() {
+fn malformed_list_rows_are_ignored() {
     let (mut a, _, [first, ..]) = pair();
     let row = |element: &[u8]| a.view().object().row(element).unwrap();
     let name = first.to_bytes();

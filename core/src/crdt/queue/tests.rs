@@ -1,4 +1,4 @@
-//! What becomes of jobs that several replicas are at.
+//! Tests of queues with concurrent workers.
 
 use alloc::format;
 use alloc::string::ToString;
@@ -14,7 +14,7 @@ fn texts(queue: &Queue) -> Vec<Value> {
     queue.jobs().into_iter().map(|job| job.value).collect()
 }
 
-/// Equal after both have merged the other; the rows that are left.
+/// Merges both ways and asserts equality. Returns the number of remaining rows.
 fn meet(a: &mut Queue, b: &mut Queue) -> usize {
     a.merge(b);
     b.merge(a);
@@ -29,7 +29,7 @@ fn meet(a: &mut Queue, b: &mut Queue) -> usize {
 }
 
 #[test]
-fn the_most_urgent_goes_first_then_the_oldest_and_ids_say_so() {
+fn jobs_and_ids_sort_by_priority_then_age() {
     let mut queue = Queue::new(A);
     for (text, priority) in [("one", 0), ("late", -128), ("two", 0), ("soon", 1), ("now", 127), ("later", -1)]
     {
@@ -42,14 +42,14 @@ fn the_most_urgent_goes_first_then_the_oldest_and_ids_say_so() {
 }
 
 #[test]
-fn what_is_done_stays_done_whoever_was_at_it_and_leaves_nothing() {
+fn completion_beats_a_concurrent_claim_and_leaves_no_rows() {
     let mut a = Queue::new(A);
     let id = a.push("mail", &NOW).unwrap();
     let mut b = a.fork(B);
     let (own, other) = (a.claim(&id, LEASE).unwrap().unwrap(), b.claim(&id, LEASE).unwrap().unwrap());
     assert_ne!(own.name, other.name);
     assert_eq!(a.ack(&id), Ok(true));
-    // The claim of the other one is left over until it is done too, and says that it was not the first.
+    // The claim of b is left over until b also acks. That ack returns `false`.
     assert_eq!((meet(&mut a, &mut b), texts(&b).len()), (1, 0));
     assert_eq!(b.claim(&id, LEASE), Ok(None));
     assert_eq!(b.ack(&id), Ok(false));
@@ -57,7 +57,7 @@ fn what_is_done_stays_done_whoever_was_at_it_and_leaves_nothing() {
 }
 
 #[test]
-fn leftovers_of_those_who_never_came_back_are_swept() {
+fn leftover_claims_are_swept() {
     let mut a = Queue::new(A);
     let ids: Vec<JobId> = (0..5).map(|n| a.push(n, &NOW).unwrap()).collect();
     let mut b = a.fork(B);
@@ -76,7 +76,7 @@ fn leftovers_of_those_who_never_came_back_are_swept() {
 }
 
 #[test]
-fn of_two_claims_the_newer_one_shows_and_the_older_one_decides_nothing() {
+fn the_newer_of_two_claims_wins() {
     let mut a = Queue::new(A);
     let id = a.push("mail", &NOW).unwrap();
     let mut b = a.fork(B);
@@ -97,7 +97,7 @@ fn of_two_claims_the_newer_one_shows_and_the_older_one_decides_nothing() {
 }
 
 #[test]
-fn a_dead_letter_waits_for_somebody_and_a_claim_elsewhere_beats_it() {
+fn a_dead_letter_stays_and_a_concurrent_claim_beats_it() {
     let mut a = Queue::new(A);
     let id = a.push("mail", &NOW).unwrap();
     let mut b = a.fork(B);
@@ -130,12 +130,12 @@ fn pushes_under_one_key_are_one_job() {
     assert_eq!((texts(&a).len(), push(&mut a, Duration::ZERO)), (1, id));
     assert!(
         matches!(a.jobs()[0].stage, Stage::Open(until) if until >= 30_000),
-        "it waits as it was said first"
+        "the delay of the first push applies"
     );
 }
 
 #[test]
-fn a_job_goes_with_its_state_when_its_time_is_over() {
+fn a_job_and_its_state_expire_together() {
     let mut queue = Queue::new(A);
     let terms = Terms { time_to_live: Some(LEASE), delay: LEASE, ..NOW };
     queue.push("code", &terms).unwrap();
@@ -150,7 +150,7 @@ fn a_job_goes_with_its_state_when_its_time_is_over() {
 }
 
 #[test]
-fn payloads_that_mean_nothing_hide_a_job_and_keep_its_state() {
+fn an_undecodable_job_is_hidden_and_keeps_its_state() {
     let mut queue = Queue::new(A);
     let ids = [queue.push(1, &NOW).unwrap(), queue.push(2, &NOW).unwrap()];
     for id in &ids {
@@ -166,11 +166,11 @@ fn payloads_that_mean_nothing_hide_a_job_and_keep_its_state() {
         .unwrap();
     let jobs = queue.jobs();
     assert_eq!((jobs.len(), &jobs[0].stage, jobs[0].tries), (1, &Stage::Open(0), 0));
-    assert_eq!(queue.write(|view, rows| view.sweep(rows, 9)), Ok(0), "a version to come may read them");
+    assert_eq!(queue.write(|view, rows| view.sweep(rows, 9)), Ok(0), "a future version may read these rows");
 }
 
 #[test]
-fn jobs_are_shared_out_alike_and_few_change_hands() {
+fn jobs_are_assigned_evenly_and_few_move() {
     let workers: Vec<DeviceKey> = (1..=4).map(|n| DeviceKey([n; 32])).collect();
     let mut queue = Queue::new(A);
     let ids: Vec<JobId> = (0..400).map(|n| queue.push(n, &NOW).unwrap()).collect();
@@ -179,7 +179,7 @@ fn jobs_are_shared_out_alike_and_few_change_hands() {
         let all = worker_for(id, &workers).unwrap();
         assert_eq!(worker_for(id, workers.iter().rev()), Some(all), "in any order");
         let fewer = worker_for(id, &workers[..3]).unwrap();
-        assert!(all == fewer || *all == workers[3], "only the jobs of who is gone change hands");
+        assert!(all == fewer || *all == workers[3], "only the jobs of the missing worker move");
         *counts.entry(all.0[0]).or_insert(0) += 1;
     }
     assert!(
