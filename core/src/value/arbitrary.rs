@@ -1,4 +1,4 @@
-//! Random values for property tests, with the awkward cases more often than chance would have them.
+//! Random values for property tests, biased towards edge cases.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;

@@ -1,8 +1,7 @@
 //! The canonical bytes of a value.
 //!
-//! Problem: two replicas that hold the same value must hold the same bytes, or their state hashes differ for ever;
-//! and the bytes come from strangers. Idea: every choice an encoder could make is taken away, and the decoder
-//! refuses whatever the encoder would not have written, so `encode(decode(b)) == b`.
+//! Problem: replicas with the same value must store the same bytes, or their state hashes differ permanently. The bytes are also untrusted.
+//! Idea: the encoder has no choices, and the decoder rejects everything that the encoder would not write. So `encode(decode(b)) == b`.
 //!
 //! | tag | value | after the tag |
 //! |---|---|---|
@@ -60,7 +59,7 @@ pub(super) fn encode(value: &Value, limit: usize) -> Result<Vec<u8>, ValueError>
 /// A tag and a length.
 const HEAD_BYTES: usize = 1 + 10;
 
-/// Decodes bytes from anywhere.
+/// Decodes untrusted bytes.
 pub(super) fn decode(bytes: &[u8]) -> Result<Value, ValueError> {
     if bytes.len() > PAYLOAD_BYTES {
         return Err(ValueError::TooLong);
@@ -70,13 +69,13 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Value, ValueError> {
     if input.rest.is_empty() { Ok(value) } else { Err(CodecError::Malformed.into()) }
 }
 
-/// Reads the bits of a float; only the bits that [`normal`] leaves as they are.
+/// Converts bits to a float. Rejects bits that [`normal`] would change.
 pub(super) fn float_from_bits(bits: u64) -> Result<f64, CodecError> {
     let number = f64::from_bits(bits);
     if normal(number).to_bits() == bits { Ok(number) } else { Err(CodecError::NotCanonical) }
 }
 
-/// Bytes written so far and how many there may be.
+/// The bytes written so far, and their limit.
 struct Output {
     bytes: Vec<u8>,
     limit: usize,
@@ -198,7 +197,7 @@ impl<'a> Input<'a> {
         Ok(Value::Map(entries))
     }
 
-    /// A count of things that take at least `least` bytes each; refused if the bytes left cannot hold them.
+    /// Reads a count of items that take at least `least` bytes each. Fails if the remaining bytes cannot hold them.
     fn count(&mut self, least: usize) -> Result<usize, CodecError> {
         let count = usize::try_from(self.varint()?).map_err(|_| CodecError::Malformed)?;
         if count > self.rest.len() / least { Err(CodecError::Malformed) } else { Ok(count) }
@@ -239,7 +238,7 @@ impl<'a> Input<'a> {
     }
 }
 
-/// Goes into one more list or map.
+/// Enters one more level of nesting.
 fn enter(level: usize) -> Result<usize, ValueError> {
     if level < VALUE_DEPTH { Ok(level + 1) } else { Err(ValueError::TooDeep) }
 }

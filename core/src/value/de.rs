@@ -1,12 +1,11 @@
-//! Serde out: a [`Value`] becomes typed data.
+//! Deserialises a [`Value`] into typed data.
 //!
-//! Problem: the value may have been written by an older app, or by JavaScript with its single kind of number, and
-//! must still be read where nothing is lost by it. Idea: the reverse of `ser.rs`, where a request for a number
-//! converts between `Int` and `Float` within ±2^53, `Bytes` may be read as a list of numbers and such a list as
-//! bytes, and everything else must match.
+//! Problem: an older app may have written the value, or JavaScript with its single number type. It must still be readable if the conversion
+//! is lossless. Idea: reverse `ser.rs`, with two conversions. Numbers convert between `Int` and `Float` within ±2^53, and `Bytes` convert
+//! to and from a list of numbers. Everything else must match.
 //!
-//! A request for anything, as serde's buffer makes for `flatten` and `untagged`, sees times and ambiguous maps in the
-//! forms of `form.rs`, so that a [`Value`] or [`super::Millis`] read out of the buffer is the one that went in.
+//! Serde's buffer for `flatten` and `untagged` calls `deserialize_any`. That call gets times and ambiguous maps in the forms of `form.rs`,
+//! so that a [`Value`] or [`super::Millis`] passes through the buffer unchanged.
 
 use alloc::collections::btree_map;
 use alloc::string::{String, ToString};
@@ -29,7 +28,7 @@ type Result<T> = core::result::Result<T, ValueError>;
 pub(super) struct Reader<'a>(pub(super) &'a Value);
 
 impl Reader<'_> {
-    /// Hands over the content as it is, whatever was asked for; the visitor refuses what it cannot use.
+    /// Passes the content without conversion. The visitor rejects a wrong type.
     fn plain<'de, V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.0 {
             Value::Null => visitor.visit_unit(),
@@ -248,7 +247,7 @@ impl<'de, 'a> EnumAccess<'de> for Variant<'a> {
     }
 }
 
-/// What follows the name of a variant; nothing if the name stood alone.
+/// The content of a variant; `None` if there was only its name.
 struct Content<'a>(Option<&'a Value>);
 
 impl<'a> Content<'a> {
@@ -280,7 +279,7 @@ impl<'de> VariantAccess<'de> for Content<'_> {
     }
 }
 
-/// Reads a map key back from its text. Only the one rendering of a number counts: `"07"` would be a second `7`.
+/// Parses a map key from its text. Numbers must be canonical, or `"07"` would be a second key for `7`.
 struct KeyReader<'a>(&'a str);
 
 macro_rules! numbers {

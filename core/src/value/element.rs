@@ -1,8 +1,8 @@
 //! Order-preserving bytes for map keys and set elements.
 //!
-//! Problem: rows are stored by key, and a map should list its keys in an order people expect, on every storage that
-//! compares keys byte by byte. Idea: the element is the last part of a row key, so its end is the end of the key;
-//! text and bytes then need neither length nor terminator, and fixed-width numbers only need their sign turned.
+//! Problem: rows are stored by key, and a map should list its keys in their natural order on any storage that compares bytes. Idea: the
+//! element is the last part of a row key, so text and bytes need neither a length nor a terminator. Fixed-width numbers only need their
+//! sign bit flipped.
 //!
 //! | tag | element | after the tag |
 //! |---|---|---|
@@ -85,8 +85,8 @@ fn word(bytes: &[u8]) -> Result<u64, CodecError> {
     Ok(u64::from_be_bytes(bytes.try_into().map_err(|_| CodecError::Malformed)?))
 }
 
-/// Bits that compare as unsigned integers the way floats compare: larger magnitude means smaller below zero, so
-/// there all bits turn round.
+/// Bits that sort as unsigned integers in the order of the floats. Among negative floats a larger magnitude is smaller, so all their bits
+/// are inverted.
 pub(super) fn order_bits(number: f64) -> u64 {
     let bits = number.to_bits();
     if bits & SIGN == 0 { bits | SIGN } else { !bits }

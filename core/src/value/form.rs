@@ -1,8 +1,8 @@
 //! Values in other formats: what [`Value`] and [`Millis`] look like in JSON and in postcard.
 //!
-//! Problem: JSON lacks bytes, times and the floats beyond the finite ones, yet a value must come back from it
-//! unchanged. Idea: JSON's own kinds stay natural, and what is missing becomes a map with one reserved key. A map of
-//! the user's that looks like one gets one more `$`, which reading takes off again.
+//! Problem: JSON has no bytes, times or non-finite floats, but a value must survive a round trip through it. Idea: JSON's own types keep
+//! their natural form, and each missing type becomes a map with one reserved key. A user's map that looks like such a form is escaped with
+//! one more `$`, which reading removes.
 //!
 //! | [`Value`] | human-readable formats |
 //! |---|---|
@@ -17,10 +17,9 @@
 //! may be off in the last digit unless its feature `float_roundtrip` is on. A [`Value`] below `#[serde(flatten)]`
 //! cannot be read from a binary format, because serde forgets there that the format is one.
 //!
-//! [`to_value`](super::to_value) and [`from_value`](super::from_value) are human-readable formats too, so that an
-//! identifier with two forms arrives in JavaScript as text. They use the same forms under the hood, which is what
-//! carries bytes and times through serde's buffer for `flatten` and `untagged`; only there does the table above
-//! restrict what a user's own map may be called.
+//! [`to_value`](super::to_value) and [`from_value`](super::from_value) also count as human-readable formats, so an identifier with two
+//! forms reaches JavaScript as text. They use the same forms internally, to carry bytes and times through serde's buffer for `flatten` and
+//! `untagged`. Only there does the table above restrict the keys of a user's map.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -44,7 +43,7 @@ const FLOAT_KEY: &str = "$float";
 pub(super) const VALUE_NAME: &str = "$rejoin::Value";
 pub(super) const MILLIS_NAME: &str = "$rejoin::Millis";
 
-/// A moment in typed data: milliseconds since the start of 1970 UTC.
+/// A point in time in typed data: milliseconds since the start of 1970 UTC.
 ///
 /// A plain `i64` would become [`Value::Int`]; this becomes [`Value::Time`]. Other formats see a plain integer. Reads
 /// a `Time`, its JSON form, or an integral number.
@@ -139,7 +138,7 @@ pub(super) fn from_entries(mut entries: BTreeMap<String, Value>, level: usize) -
     if level < VALUE_DEPTH { Ok(Value::Map(entries)) } else { Err(ValueError::TooDeep) }
 }
 
-/// A value on its way out, inside `level` lists and maps.
+/// A value being serialised, inside `level` lists and maps.
 struct Formed<'a> {
     value: &'a Value,
     level: usize,
@@ -281,7 +280,7 @@ impl<'de> Visitor<'de> for Form {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Value, A::Error> {
-        // One more level than a list: it may be a reserved form, which `from_entries` finds out.
+        // Allow one more level than for a list, because the map may be a reserved form. `from_entries` checks that.
         if self.level > VALUE_DEPTH {
             return Err(A::Error::custom(ValueError::TooDeep));
         }

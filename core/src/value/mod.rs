@@ -19,10 +19,9 @@
 //! | `enum E { A, B(T), C(T, U), D { t: T } }` | `"A"`, `{"B": T}`, `{"C": [T, U]}`, `{"D": {"t": T}}` |
 //! | [`Millis`] | `Time` |
 //!
-//! Reading is more forgiving than writing, since a peer in JavaScript has one kind of number: a float field takes an
-//! `Int` and an integer field takes a `Float` with an integral value, both only within ±2^53, where the two kinds
-//! agree exactly. Below `#[serde(flatten)]`, `untagged` or an internal tag, serde itself buffers the value and this
-//! mercy ends for integer fields.
+//! Reading is more lenient than writing, because JavaScript has only one number type. A float field accepts an `Int`, and an integer field
+//! accepts an integral `Float`. Both apply only within ±2^53, where the conversion is exact. Below `#[serde(flatten)]`, `untagged` or an
+//! internal tag, serde buffers the value itself, and integer fields accept only an `Int`.
 
 mod codec;
 mod de;
@@ -75,7 +74,7 @@ pub enum Value {
     Int(i64),
     /// A number with a fraction, or a JavaScript number beyond ±2^53.
     Float(f64),
-    /// A moment, in milliseconds since the start of 1970 UTC, leap seconds not counted.
+    /// A point in time, in milliseconds since the start of 1970 UTC, leap seconds not counted.
     Time(i64),
     /// UTF-8 text, compared byte by byte and not normalised.
     Text(String),
@@ -171,18 +170,18 @@ pub fn from_value<T: DeserializeOwned>(value: Value) -> Result<T, ValueError> {
     from_ref(&value)
 }
 
-/// Like [`from_value`], and leaves the value to the caller.
+/// Like [`from_value`], but borrows the value.
 pub fn from_ref<T: DeserializeOwned>(value: &Value) -> Result<T, ValueError> {
     read_exactly(value).or_else(|error| read_exactly(&renamed::resolve::<T>(value, &error).ok_or(error)?))
 }
 
-/// Fails for a field that is there under two of its names.
+/// Reads without resolving renamed fields. Fails if a field is present under two of its names.
 fn read_exactly<T: DeserializeOwned>(value: &Value) -> Result<T, ValueError> {
     T::deserialize(de::Reader(value))
 }
 
 impl Value {
-    /// The one encoding of this value: equal values give equal bytes on every replica.
+    /// The canonical encoding: equal values give equal bytes on every replica.
     ///
     /// Fails with [`ValueError::TooDeep`] or, before more than [`PAYLOAD_BYTES`] are written,
     /// [`ValueError::TooLong`].
@@ -190,9 +189,9 @@ impl Value {
         codec::encode(self, PAYLOAD_BYTES)
     }
 
-    /// Reads [`Value::encode`] back. Safe on bytes from anyone: it accepts exactly the canonical encodings, recurses
-    /// no deeper than [`VALUE_DEPTH`], and allocates for bytes that are really there, never for a length that is only
-    /// claimed. The worst are lists of maps of one entry: 4 bytes become some 600, so one payload some 40 MiB.
+    /// Decodes the output of [`Value::encode`], and is safe on untrusted bytes. It accepts only canonical encodings, recurses at most
+    /// [`VALUE_DEPTH`] deep, and never allocates for a length that is only claimed. The worst case is a list of one-entry maps: 4 bytes
+    /// expand to about 600, so one payload to about 40 MiB.
     pub fn decode(bytes: &[u8]) -> Result<Value, ValueError> {
         codec::decode(bytes)
     }
@@ -290,7 +289,7 @@ impl Value {
         }
     }
 
-    /// The place of this kind in the order of kinds; agrees with the tags of the encoding.
+    /// The rank of this kind in the order of kinds. It agrees with the tags of the encoding.
     fn kind(&self) -> u8 {
         match self {
             Value::Null => 0,
@@ -423,13 +422,13 @@ impl<T: Into<Value>> From<Option<T>> for Value {
     }
 }
 
-/// 2^53: up to here every integer is a float, and JavaScript counts without gaps.
+/// 2^53: every integer up to this is exact as a float, and so in JavaScript.
 const MAX_EXACT: u64 = 1 << 53;
 
 /// The bits that stand for every NaN: quiet, positive, no payload.
 const NAN_BITS: u64 = 0x7ff8_0000_0000_0000;
 
-/// The float that stands for `number` in every encoding.
+/// The canonical form of a float: one NaN, and no negative zero.
 fn normal(number: f64) -> f64 {
     if number.is_nan() {
         f64::from_bits(NAN_BITS)

@@ -1,8 +1,8 @@
-//! Several values as bytes that sort as the list of them does: what a secondary index is ordered by.
+//! The sort keys of secondary indexes: several values encoded as bytes that sort like the list of values.
 //!
-//! Problem: an index on `owner, due` must list by owner and then by due, in a store that compares bytes, and text of any
-//! length may come before another field. Idea: each value as [`encode_element`] has it, with its zeros doubled up and an
-//! end that sorts below anything that could go on (the tuple layer of FoundationDB does the same).
+//! Problem: an index on `owner, due` must sort by owner and then by due, in a store that compares bytes. Text of any length may precede
+//! another field. Idea: encode each value with [`encode_element`], escape its zero bytes, and add a terminator that sorts below any
+//! continuation. The tuple layer of FoundationDB does the same.
 //!
 //! | byte of a value | here |
 //! |---|---|
@@ -10,8 +10,8 @@
 //! | any other | itself |
 //! | the end | `00 01` |
 //!
-//! Numbers are ordered by size, whole or not, so 2 and 2.0 are one place: a program in JavaScript writes 2 for both. Their bytes
-//! are a tag, those of the nearest float, and how far the number lies above it: 2 bytes, for whole numbers beyond 2^53.
+//! Integers and floats sort together by magnitude, and 2 equals 2.0, because JavaScript writes 2 for both. A number is encoded as a tag,
+//! the nearest float, and a 2-byte offset from that float. The offset is for integers beyond 2^53.
 //!
 //! Text and bytes are ordered by their first [`ORDER_BYTES`] only; lists and maps have a fixed but not a meaningful order,
 //! and those that are longer than a key are all equal.
@@ -24,10 +24,10 @@ use super::element::order_bits;
 use super::{Value, encode_element, normal};
 use crate::limits::ORDER_BYTES;
 
-/// Which order this is. A store that has indexes in another one builds them anew.
+/// The version of this order. A store rebuilds indexes that have another version.
 pub(crate) const ORDER: u8 = 1;
 
-/// Bytes of values in a row, for comparing.
+/// The sort key of a list of values.
 pub fn encode_order<'a>(values: impl IntoIterator<Item = &'a Value>) -> Vec<u8> {
     let mut bytes = Vec::new();
     for value in values {
@@ -37,7 +37,7 @@ pub fn encode_order<'a>(values: impl IntoIterator<Item = &'a Value>) -> Vec<u8> 
     bytes
 }
 
-/// What `path` names within a value: names of nested maps joined by `/`. `Null` where there is nothing.
+/// The field at `path`, which joins the keys of nested maps with `/`. `Null` if it is missing.
 pub fn field<'a>(value: &'a Value, path: &str) -> &'a Value {
     static NULL: Value = Value::Null;
     path.split('/')
@@ -48,7 +48,7 @@ pub fn field<'a>(value: &'a Value, path: &str) -> &'a Value {
         .unwrap_or(&NULL)
 }
 
-/// How long the first `count` values of such bytes are; `None` if there are fewer.
+/// The length of the first `count` values in a sort key; `None` if there are fewer.
 pub fn order_length(bytes: &[u8], count: usize) -> Option<usize> {
     let mut at = 0;
     for _ in 0..count {
@@ -63,10 +63,10 @@ pub fn order_length(bytes: &[u8], count: usize) -> Option<usize> {
     Some(at)
 }
 
-/// Bytes of a long text that always count: it is cut between letters, and those have up to 4 bytes.
+/// Bytes of a long text that are always in its sort key. Text is cut between characters, which take up to 4 bytes.
 const SURE_BYTES: usize = ORDER_BYTES - 3;
 
-/// Whether its place does not say all about a value: only its beginning does, or a longer one may be at the same place.
+/// Whether a value may share its sort key with a different value, because long values are truncated.
 pub const fn is_cut(value: &Value) -> bool {
     match value {
         Value::Text(text) => text.len() >= SURE_BYTES,
@@ -75,7 +75,7 @@ pub const fn is_cut(value: &Value) -> bool {
     }
 }
 
-/// The first `most` bytes of a longer text, without half a letter, or of longer bytes.
+/// Truncates text or bytes to `most` bytes, at a character boundary. `None` if the value is not longer.
 fn cut(value: &Value, most: usize) -> Option<Value> {
     match value {
         Value::Text(text) if text.len() > most => {
@@ -106,7 +106,7 @@ fn push(bytes: &mut Vec<u8>, value: &Value) {
         Value::Float(float) => Ok(number(*float, 0)),
         _ => encode_element(cut(value, ORDER_BYTES).as_ref().unwrap_or(value)),
     };
-    // Only a list or a map is too long by now: it sorts last.
+    // Only a list or a map can still be too long. It sorts last.
     for byte in element.unwrap_or_else(|_| alloc::vec![u8::MAX]) {
         bytes.push(byte);
         if byte == 0 {
@@ -115,29 +115,29 @@ fn push(bytes: &mut Vec<u8>, value: &Value) {
     }
 }
 
-/// A stretch of such bytes.
+/// A range of sort keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Span {
-    /// Where it begins.
+    /// The inclusive start.
     pub first: Vec<u8>,
-    /// Where it ends: what sorts below this is in it. `None` for all that follows.
+    /// The exclusive end; `None` for no end.
     pub end: Option<Vec<u8>>,
 }
 
 impl Span {
-    /// All whose first values are these.
+    /// All keys that begin with `values`.
     pub fn equal(values: &[Value]) -> Self {
         let first = encode_order(values);
         let end = after(&first);
         Self { first, end }
     }
 
-    /// All whose first values are these, and the next one lies between two. Of values that are [cut](is_cut) some are in it that are
-    /// not meant.
+    /// All keys that begin with `values`, and whose next value is within the bounds. If a bound is [cut](is_cut), the span may also contain
+    /// keys outside the bounds.
     pub fn between(values: &[Value], from: Bound<&Value>, to: Bound<&Value>) -> Self {
         let whole = Self::equal(values);
         let with = |value: &Value| encode_order(values.iter().chain([value]));
-        // Where others that begin alike were cut depends on their letters, so they may lie on either side.
+        // Where a value with the same prefix is cut depends on its characters, so it may sort on either side of the bound.
         let alike = |value: &Value| Self::beginning(values, cut(value, SURE_BYTES).as_ref().unwrap_or(value));
         let first = match from {
             Bound::Unbounded => whole.first,
@@ -154,7 +154,7 @@ impl Span {
         Self { first, end }
     }
 
-    /// All whose first values are these, and the next one is text that begins so.
+    /// All keys that begin with `values`, and whose next value is text that starts with `text`.
     pub fn starting(values: &[Value], text: &str) -> Self {
         Self::beginning(values, &Value::from(text))
     }
@@ -167,7 +167,7 @@ impl Span {
     }
 }
 
-/// The least bytes above all that begin so.
+/// The smallest key above all keys with this prefix.
 fn after(bytes: &[u8]) -> Option<Vec<u8>> {
     let last = bytes.iter().rposition(|byte| *byte < u8::MAX)?;
     let mut end = bytes[..=last].to_vec();
@@ -186,12 +186,12 @@ mod tests {
 
     use super::*;
 
-    /// Whether lists and maps are left out: their order means nothing.
+    /// Whether a value is a scalar. Lists and maps have no meaningful order.
     fn scalar(value: &Value) -> bool {
         !matches!(value, Value::List(_) | Value::Map(_))
     }
 
-    /// How values sort: as they compare, but numbers by size.
+    /// The expected order: that of `Value`, except that all numbers compare by magnitude.
     fn compare(a: &Value, b: &Value) -> Ordering {
         match (a, b) {
             (Value::Int(whole), Value::Float(float)) => beside(*whole, *float),
@@ -253,14 +253,14 @@ mod tests {
             encode_order(&a[..most]).cmp(&encode_order(&b[..most])) == compare_all(&a[..most], &b[..most])
         }
 
-        fn values_before_others_are_found_again(values: Vec<Value>, rest: Vec<u8>) -> bool {
+        fn order_length_finds_the_end_of_a_prefix(values: Vec<Value>, rest: Vec<u8>) -> bool {
             let bytes = encode_order(&values);
             let mut longer = bytes.clone();
             longer.extend(&rest);
             order_length(&longer, values.len()) == Some(bytes.len())
         }
 
-        fn a_span_holds_what_it_says(prefix: Vec<Value>, from: Value, to: Value, is: Value, rest: Vec<Value>) -> bool {
+        fn a_span_contains_exactly_its_range(prefix: Vec<Value>, from: Value, to: Value, is: Value, rest: Vec<Value>) -> bool {
             let [prefix, rest] = [prefix, rest].map(|list| list.into_iter().filter(scalar).collect::<Vec<_>>());
             if ![&from, &to, &is].into_iter().all(scalar) {
                 return true;
@@ -285,7 +285,7 @@ mod tests {
             spans && holds(Span::equal(&prefix))
         }
 
-        fn text_that_begins_so_is_found(text: String, rest: String) -> bool {
+        fn a_prefix_span_finds_matching_text(text: String, rest: String) -> bool {
             let whole = encode_order([&Value::from(alloc::format!("{text}{rest}"))]);
             let span = Span::starting(&[], &text);
             let other = encode_order([&Value::from(alloc::format!("x{text}"))]);
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn fields_lie_within_maps_and_what_is_not_there_is_null() {
+    fn fields_are_found_in_nested_maps_or_are_null() {
         let value = Value::Map([("a".into(), Value::Map([("b".into(), Value::Int(1))].into()))].into());
         assert_eq!(*field(&value, "a/b"), Value::Int(1));
         for nothing in ["b", "a/c", "a/b/c", ""] {
@@ -303,9 +303,9 @@ mod tests {
         }
     }
 
-    /// A text of exactly as many bytes as count matched longer ones, and a range from it missed some.
+    /// Regression: a text of exactly the truncation length matched longer ones, and a range that started at it missed some.
     #[test]
-    fn whatever_may_lie_at_the_place_of_another_value_is_compared_again() {
+    fn values_that_may_share_a_sort_key_count_as_cut() {
         let ends =
             ["", "a", "aa", "aaa", "aaaa", "é", "\u{ffff}", "a\u{ffff}", "😀", "a😀", "aa😀", "aaa😀b"];
         let all = (SURE_BYTES - 2..=ORDER_BYTES + 1)

@@ -7,7 +7,7 @@ use serde::de::DeserializeOwned;
 
 use super::{Value, ValueError, read_exactly};
 
-/// Most attempts to read one value. Serde names the field, but not the nested map that has it twice.
+/// Maximum number of attempts to read one value. Serde names the duplicate field, but not the nested map that has it.
 const ATTEMPTS: usize = 64;
 
 /// The value without its outdated fields, if those alone caused `error`.

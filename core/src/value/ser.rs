@@ -1,4 +1,4 @@
-//! Serde in: typed data becomes a [`Value`].
+//! Serialises typed data into a [`Value`].
 //!
 //! Problem: an app's structs should be stored without a mapping written by hand, and the mapping must be the one
 //! people know. Idea: serde_json's mapping (external enum tags, keys rendered as text) onto [`Value`], plus two
@@ -27,7 +27,7 @@ type Result<T> = core::result::Result<T, ValueError>;
 #[derive(Clone, Copy, Default)]
 pub(super) struct Writer {
     level: usize,
-    /// The input is a [`Value`] in its human-readable form; reserved maps are turned back.
+    /// Whether the input is a [`Value`] in its human-readable form, whose reserved maps must be converted back.
     formed: bool,
 }
 

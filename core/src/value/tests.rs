@@ -1,4 +1,4 @@
-//! Laws of values: one encoding each, nothing accepted beyond it, and every way out leads back in.
+//! Tests that each value has one encoding, that no other encoding is accepted, and that all conversions round-trip.
 
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
@@ -82,7 +82,7 @@ fn golden_elements() {
 }
 
 #[test]
-fn every_way_out_leads_back() {
+fn every_conversion_round_trips() {
     fn law(value: Value) -> bool {
         let bytes = value.encode().unwrap();
         let element = encode_element(&value);
@@ -111,7 +111,7 @@ fn json_exact(value: &Value) -> Value {
     }
 }
 
-/// Strangers' bytes either do not decode or are what we would have written ourselves.
+/// Whether untrusted bytes are either rejected or canonical.
 fn only_canonical(bytes: &[u8]) -> bool {
     Value::decode(bytes).map_or(true, |value| value.encode().unwrap() == bytes)
         && decode_element(bytes).map_or(true, |value| encode_element(&value).unwrap() == bytes)
@@ -196,7 +196,7 @@ fn nesting_ends_at_the_limit() {
     assert_eq!(Value::decode(&crafted(100_000)), Err(ValueError::TooDeep));
     assert_eq!(decode_element(&crafted(100)), Err(ValueError::TooDeep));
 
-    // A typed structure without end; and a reserved form, which is a scalar, at the very bottom.
+    // A typed structure that is too deep. Then a reserved form at the deepest level, which counts as a scalar.
     #[derive(Serialize)]
     struct Chain(Vec<Chain>);
     let chain = (0..VALUE_DEPTH).fold(Chain(vec![]), |inner, _| Chain(vec![inner]));
@@ -231,7 +231,7 @@ fn lengths_end_at_the_limits() {
 }
 
 #[test]
-fn second_encodings_are_refused() {
+fn non_canonical_encodings_are_refused() {
     let not_canonical: [&[u8]; 8] = [
         &[0x03, 0x80, 0x00],                         // a varint of two bytes for 0
         &[0x06, 0x81, 0x00, b'a'],                   // the same in a length
@@ -253,7 +253,7 @@ fn second_encodings_are_refused() {
         &[0x06, 2, b'a'],
         &[0x06, 1, 0xff],
         &[0x08, 1],
-        &[0x08, 4, 0x03, 0x80, 0x00], // refused for its count, before its bad item is looked at
+        &[0x08, 4, 0x03, 0x80, 0x00], // rejected for its count, before the bad item is read
         &[0x03, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x02],
         &[0x03, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x81, 0x00],
     ];

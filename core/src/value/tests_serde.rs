@@ -235,7 +235,7 @@ enum Tagged {
     One { one: Option<Value> },
 }
 
-/// serde buffers these, and what an old app does not know must come back as it was.
+/// Serde buffers these types. Fields that an old app does not know must survive unchanged.
 #[test]
 fn flatten_and_untagged_keep_every_kind() {
     fn law(rest: BTreeMap<String, Value>, value: Value) -> bool {
@@ -271,7 +271,7 @@ fn flatten_and_untagged_keep_every_kind() {
 }
 
 #[test]
-fn json_is_natural_where_json_can() {
+fn json_uses_native_types_where_possible() {
     let json = serde_json::to_string(&example()).unwrap();
     let expected = concat!(
         r#"{"done":true,"due":{"$time":1700000000000},"half":0.5,"not":{"$float":"NaN"},"#,
@@ -311,7 +311,7 @@ fn json_is_natural_where_json_can() {
     assert_eq!(from_value::<serde_json::Value>(to_value(&typed).unwrap()).unwrap(), typed);
 }
 
-/// Each copy through `serde_json::Value` gained a `$`, and a time became a map.
+/// Regression: each copy through `serde_json::Value` gained a `$`, and a time became a map.
 #[test]
 fn untyped_data_is_stored_as_it_was_read() {
     let stored = list([Value::Time(5), map([("$time", 5.into())])]);

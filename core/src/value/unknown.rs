@@ -1,12 +1,11 @@
-//! Fields that a type does not know survive when data of the type is written over them.
+//! Preserves the fields that a type does not know, when data of that type overwrites a value.
 //!
-//! Problem: two versions of an app share a space. The newer one gives a card a colour; the older one reads the card into
-//! its struct, which has none, changes the title and writes the struct back. The colour would be gone on every device.
+//! Problem: two versions of an app share a space, and the newer one adds a colour to a card. The older one reads the card into a struct
+//! without a colour, changes the title and writes it back. The colour would be lost on every device.
 //!
-//! Idea, as in Protocol Buffers: fields that a reader does not know are kept. Here the reader is a Rust type, and what it
-//! knows is found out by asking it: what is read from the old value and written again lacks exactly the unknown fields.
-//! Whatever the write leaves as it was stays as the old value has it, unknown fields included; where it changes a map,
-//! the unknown fields of that map are carried over.
+//! Idea: keep unknown fields, as Protocol Buffers do. To find them, read the old value into the Rust type and serialise it again: the
+//! missing fields are the unknown ones. Parts that the write does not change keep their old value, including unknown fields. A changed map
+//! gets its unknown fields copied over.
 
 use alloc::collections::BTreeMap;
 use alloc::vec;
@@ -18,11 +17,11 @@ use serde::de::DeserializeOwned;
 
 use super::{Value, read_exactly, renamed, to_stored};
 
-/// What `new`, data of a `T`, becomes when it takes the place of `old`: fields of `old` that `T` does not know are in it,
-/// also within maps and lists. Of an `old` that is no `T`, the fields that `T` ignores stay, except within lists.
+/// Adds to `new`, a serialised `T`, the fields of `old` that `T` does not know, also inside maps and lists. If `old` is not a valid `T`,
+/// the fields that `T` ignores are kept, except inside lists.
 ///
-/// Items of lists are told apart by their content: those that are as they were keep their unknown fields, and so does a
-/// single one that was edited; of several that changed in one write nobody can say which was which.
+/// List items are matched by content. Unchanged items keep their unknown fields, and so does a single edited item. If one write changes
+/// several items, they cannot be matched and lose those fields.
 pub fn keep_unknown<T: Serialize + DeserializeOwned>(old: &Value, new: Value) -> Value {
     if !loses(old, &new) {
         return new;
@@ -43,7 +42,7 @@ pub fn keep_unknown<T: Serialize + DeserializeOwned>(old: &Value, new: Value) ->
     }
 }
 
-/// `new` with the fields of `old` that it lacks, also in nested maps. `keep` is asked for each, in one order.
+/// `new` plus the fields of `old` that it lacks, also in nested maps. `keep` is called for each field, in a fixed order.
 fn graft(old: &Value, new: &Value, keep: &mut dyn FnMut() -> bool) -> Value {
     let (Value::Map(old), Value::Map(new)) = (old, new) else { return new.clone() };
     let mut fields = new.clone();
@@ -70,7 +69,7 @@ fn is_alike(one: &Value, other: &Value) -> bool {
     }
 }
 
-/// Whether something of `old` is not at its place in `new`: a quick look that spares writes that change nothing or only add.
+/// Whether `new` lacks or changes anything in `old`. This cheap check skips writes that only add or change nothing.
 fn loses(old: &Value, new: &Value) -> bool {
     match (old, new) {
         (Value::Map(old), Value::Map(new)) => {
@@ -79,12 +78,12 @@ fn loses(old: &Value, new: &Value) -> bool {
         (Value::List(old), Value::List(new)) => old.iter().enumerate().any(|(index, item)| {
             new.get(index).map_or(matches!(item, Value::Map(_) | Value::List(_)), |new| loses(item, new))
         }),
-        // What a type reads as "some other one" is written as that.
+        // A scalar can be lost too: an unknown enum variant is read and written as the `other` variant.
         _ => old != new,
     }
 }
 
-/// `new` with the unknown fields of `old`, which are those that `known` lacks. `keep` is asked for each, in one order.
+/// `new` plus the unknown fields of `old`, which are those that `known` lacks. `keep` is called for each field, in a fixed order.
 fn carry(old: &Value, known: &Value, new: &Value, keep: &mut dyn FnMut() -> bool) -> Value {
     match (old, known, new) {
         _ if known == new => old.clone(),
@@ -103,7 +102,7 @@ fn carry(old: &Value, known: &Value, new: &Value, keep: &mut dyn FnMut() -> bool
             }
             Value::Map(fields)
         }
-        // A type such as a hash set writes its items in an order of its own: then nothing says which is which.
+        // A type such as a hash set reorders its items, and then they cannot be matched.
         (Value::List(items), Value::List(before), Value::List(after)) if reads_as(old, known) => {
             Value::List(carry_items(items, before, after, keep))
         }
@@ -111,8 +110,8 @@ fn carry(old: &Value, known: &Value, new: &Value, keep: &mut dyn FnMut() -> bool
     }
 }
 
-/// The same for lists whose items lie in one order. An item that is as it was is found by its content wherever it is now; one
-/// that is new where one is missing is that one, edited.
+/// Like [`carry`], for lists with a stable order. An unchanged item is matched by content, at any index. If exactly one item is missing and
+/// one is new, the new one is its edited form.
 fn carry_items(old: &[Value], known: &[Value], new: &[Value], keep: &mut dyn FnMut() -> bool) -> Vec<Value> {
     let mut places: BTreeMap<&Value, Vec<usize>> = BTreeMap::new();
     for (index, item) in known.iter().enumerate().rev() {
@@ -166,8 +165,7 @@ fn keep_most(build: Build<'_>, accepts: &dyn Fn(&Value) -> bool) -> Value {
     with(&picked)
 }
 
-/// Picks those of a range of unknown fields with which the value can still be read, by halves: a few that cannot stay cost
-/// a few attempts each, however many there are.
+/// Picks the unknown fields in `range` that leave the value readable. It bisects, so each field that must go costs only a few attempts.
 fn pick(accepts: &dyn Fn(&[bool]) -> bool, picked: &mut [bool], range: Range<usize>) {
     picked[range.clone()].fill(true);
     if range.is_empty() || accepts(picked) {
@@ -207,15 +205,15 @@ mod tests {
         text: String,
     }
 
-    /// What a struct in JSON is as a value.
+    /// Parses JSON into a value.
     fn value(json: &str) -> Value {
         to_value(&serde_json::from_str::<serde_json::Value>(json).expect("JSON")).expect("a value")
     }
 
-    /// An older program reads `old`, changes it, writes it.
+    /// Reads, edits and writes `old` as an older app would.
     fn edited<T: Serialize + DeserializeOwned>(old: &str, edit: impl FnOnce(&mut T)) -> Value {
         let old = value(old);
-        let mut data: T = from_value(old.clone()).expect("it is one");
+        let mut data: T = from_value(old.clone()).expect("the value has this type");
         edit(&mut data);
         keep_unknown::<T>(&old, to_value(&data).expect("a value"))
     }
@@ -227,9 +225,9 @@ mod tests {
         assert_eq!(new, value(r#"{"title": "plan b", "colour": "red", "steps": []}"#));
     }
 
-    /// It was the older app's `Other` on every device, since no field was missing.
+    /// Regression: an unknown variant became the older app's `Other` on every device, because no field was missing.
     #[test]
-    fn a_kind_of_a_newer_version_survives_an_edit() {
+    fn a_variant_of_a_newer_version_survives_an_edit() {
         #[derive(Serialize, Deserialize)]
         #[serde(rename_all = "lowercase")]
         enum Colour {
@@ -262,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn items_keep_theirs_while_others_come_go_and_change() {
+    fn list_items_keep_their_unknown_fields_through_edits() {
         let old = r#"{"title": "t", "steps": [{"text": "a", "s": 1}, {"text": "b", "s": 2}, {"text": "c", "s": 3}]}"#;
         let new = edited::<Card>(old, |card| drop(card.steps.remove(0)));
         assert_eq!(new, value(r#"{"title": "t", "steps": [{"text": "b", "s": 2}, {"text": "c", "s": 3}]}"#));
@@ -284,7 +282,7 @@ mod tests {
         assert_eq!(new, value(r#"{"title": "plan b", "colour": "red", "shape": "round", "steps": []}"#));
     }
 
-    /// As a hash set: what is written is in another order than what was read.
+    /// Like a hash set, it writes its items in another order than it read them.
     #[derive(Serialize, Deserialize)]
     struct Tags(#[serde(serialize_with = "backwards")] BTreeSet<String>);
 
@@ -310,9 +308,9 @@ mod tests {
         assert_eq!(keep_unknown::<Card>(&Value::Int(5), new.clone()), new);
     }
 
-    /// Whatever is there: a type that knows everything loses nothing and keeps nothing.
+    /// A type that knows every field writes exactly the new value.
     #[test]
-    fn data_of_no_type_is_written_as_it_is() {
+    fn untyped_data_is_written_unchanged() {
         let write = |old: Value, new: Value| keep_unknown::<Value>(&old, new.clone()) == new;
         check_property(100, write as fn(Value, Value) -> bool);
     }
