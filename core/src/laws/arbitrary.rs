@@ -1,4 +1,4 @@
-//! Random core types for property tests. They come from small universes, so that they meet.
+//! Random core types for property tests. They are drawn from small ranges, so that they often collide.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
@@ -58,7 +58,7 @@ impl Arbitrary for Timestamp {
     }
 }
 
-/// What a few replicas have done.
+/// A vector over a few replicas.
 impl Arbitrary for VersionVector {
     fn arbitrary(g: &mut Gen) -> Self {
         Vec::<Dot>::arbitrary(g).into_iter().map(|dot| (dot.replica, dot.seq)).collect()
@@ -106,10 +106,10 @@ impl Arbitrary for DotRuns {
 /// Rows of a few objects, of known kinds and of one that no version knows.
 impl Arbitrary for RowKey {
     fn arbitrary(g: &mut Gen) -> Self {
-        let kind = Kind(*g.choose(&[1, 2, 3, 4, 5, 6, 7, 0xee]).expect("there are some"));
-        let path = *g.choose(&["a", "a/b", "b", "ä"]).expect("there are some");
+        let kind = Kind(*g.choose(&[1, 2, 3, 4, 5, 6, 7, 0xee]).expect("the list is not empty"));
+        let path = *g.choose(&["a", "a/b", "b", "ä"]).expect("the list is not empty");
         let element = if bool::arbitrary(g) { Value::Bool(bool::arbitrary(g)) } else { Value::arbitrary(g) };
-        let object = Object::new(kind, path).expect("the paths are sound");
+        let object = Object::new(kind, path).expect("the paths are valid");
         // A random value may be too long for a key.
         let element = encode_element(&element).unwrap_or_default();
         object.row(&element).or_else(|_| object.row(&[])).expect("the paths are short")
@@ -149,7 +149,7 @@ mod tests {
                 && entry.is_intact(&key)
         }
 
-        fn what_shrinks_stays_sound(dots: DotRuns, vector: VersionVector) -> bool {
+        fn shrunk_values_stay_valid(dots: DotRuns, vector: VersionVector) -> bool {
             dots.shrink().take(50).all(|dots| decode(&encode(&dots)) == Ok(dots))
                 && vector.shrink().take(50).all(|vector| decode(&encode(&vector)) == Ok(vector))
         }

@@ -1,4 +1,4 @@
-//! What the updates of a bounded counter mean: a ledger of who may take how much.
+//! The model of a bounded counter: a ledger of each replica's rights.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -16,9 +16,9 @@ use crate::row::{Rows, WriteRows};
 pub enum BoundedUpdate {
     /// Adds a number.
     Increment(u8),
-    /// Takes a number, if the writer may.
+    /// Takes a number, if the writer has the rights.
     Decrement(u8),
-    /// Gives so many rights to a replica, if the writer may.
+    /// Transfers rights (receiver, amount), if the writer has them.
     Transfer(u8, u8),
 }
 
@@ -34,12 +34,12 @@ impl Arbitrary for BoundedUpdate {
 }
 
 impl BoundedUpdate {
-    /// To whom a transfer goes: one of the first five replicas.
+    /// The receiver of a transfer: one of the first five replicas.
     fn receiver(to: u8) -> ReplicaId {
         ReplicaId::from_u128(1 + u128::from(to))
     }
 
-    /// What it adds to the rights of each replica when it is not refused.
+    /// How the update changes the rights of each replica, unless it is refused.
     fn changes(&self, writer: ReplicaId) -> [(ReplicaId, i64); 2] {
         match *self {
             Self::Increment(n) => [(writer, n.into()), (writer, 0)],
@@ -52,8 +52,8 @@ impl BoundedUpdate {
 /// Rights by replica, without those that have none.
 type Ledger = BTreeMap<ReplicaId, i64>;
 
-/// The value, the rights of each replica, and that none of it is below the bound. An update was refused when the writer's
-/// rights, after all that it had seen, were not enough.
+/// Reads the value, each replica's rights, and whether none of them is negative. An update is refused if the writer's rights, given the
+/// updates that it had seen, are too low.
 impl Lawful for BoundedCounterView {
     type Update = BoundedUpdate;
     type Read = (i64, Ledger, bool);
@@ -65,7 +65,7 @@ impl Lawful for BoundedCounterView {
             BoundedUpdate::Decrement(n) => view.decrement(rows, (*n).into()),
             BoundedUpdate::Transfer(to, n) => view.transfer(rows, &BoundedUpdate::receiver(*to), (*n).into()),
         };
-        // The model knows by itself what is refused.
+        // Ignore refusals. The model computes them independently.
         done.or(Ok(()))
     }
 

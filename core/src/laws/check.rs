@@ -12,7 +12,7 @@ use crate::codec;
 use crate::id::ReplicaId;
 use crate::row::{Delta, Rows, RowsDelta};
 
-/// A law, by its name in the table of the module page, and how it was broken.
+/// A broken law: its name in the table of the module page, and the details.
 #[derive(Debug)]
 pub(super) struct Broken {
     pub(super) law: &'static str,
@@ -105,7 +105,7 @@ fn idempotent<V: Lawful>(a: &Rows, b: &Rows) -> Law {
     }
 }
 
-/// `older` stands for anything that somebody may have seen: a delta since it fits only who has seen as much.
+/// `older` is an arbitrary state. A delta since `older` applies only to a replica that has seen as much.
 fn delta_is_state<V: Lawful>(a: &Rows, b: &Rows, older: &Rows) -> Law {
     let whole = joined::<V>(a, b);
     for since in [a.version_vector(), &VersionVector::new()] {
@@ -113,10 +113,10 @@ fn delta_is_state<V: Lawful>(a: &Rows, b: &Rows, older: &Rows) -> Law {
         let fits = rows.merge_delta(&b.delta_since(since)).is_ok();
         same(DELTA, &rows, &whole)?;
         if !fits {
-            return Err(Broken::new(DELTA, "a delta since what is known here was refused"));
+            return Err(Broken::new(DELTA, "a delta since the local version was refused"));
         }
     }
-    // The delta starts at what b and the older one have both seen: more of the older one hides nothing.
+    // The delta starts at what both `b` and `older` have seen. Further changes in `older` do not matter.
     let start = b.restrict(older.version_vector());
     let fits = a.version_vector().covers(start.version_vector());
     let mut rows = a.clone();
@@ -124,13 +124,13 @@ fn delta_is_state<V: Lawful>(a: &Rows, b: &Rows, older: &Rows) -> Law {
     if merged != fits {
         return Err(Broken::new(
             DELTA,
-            format!("refused exactly when it leaves a hole: {start:?} for {a:?}"),
+            format!("a delta must be refused exactly if it leaves a gap: {start:?} for {a:?}"),
         ));
     }
     if merged { same(DELTA, &rows, &whole) } else { same(DELTA, &rows, a) }
 }
 
-/// Deltas from version to version, each as small as can be.
+/// Merges the minimal deltas from each version to the next.
 fn delta_chain<V: Lawful>(a: &Rows, versions: &[Version]) -> Law {
     let mut rows = a.clone();
     for (older, newer) in versions.iter().zip(&versions[1..]) {
@@ -180,7 +180,7 @@ fn transactions_encode<V: Lawful>(universe: &Universe<V>) -> Law {
     lost.map_or(Ok(()), |act| Err(Broken::new(ENCODING, format!("{:?}", act.delta))))
 }
 
-/// The transactions that the last state contains, in the order in which they were made.
+/// Replays the transactions of the last state, in the order in which they were made.
 fn replay<V: Lawful>(universe: &Universe<V>, versions: &[Version]) -> Law {
     let Some(last) = versions.last() else { return Ok(()) };
     let mut rows = Rows::new();
@@ -217,5 +217,5 @@ fn read_is_expected<V: Lawful>(universe: &Universe<V>, version: &Version) -> Law
     if read == expected {
         return Ok(());
     }
-    Err(Broken::new(MEANING, format!("the view reads {read:?}\nand the updates mean {expected:?}")))
+    Err(Broken::new(MEANING, format!("the view reads {read:?}\nbut the model expects {expected:?}")))
 }

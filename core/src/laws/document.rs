@@ -1,5 +1,5 @@
-//! What the updates of a document mean. Automerge's own order of characters, and which of two values shows, are
-//! Automerge's business; that nothing is lost or comes back is ours.
+//! The model of a document. It checks that nothing is lost or resurrected. The order of characters and the winner among concurrent values
+//! are left to Automerge.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -15,7 +15,7 @@ use crate::crdt::document::text;
 use crate::row::{Rows, WriteRows};
 use crate::value::Value;
 
-/// Where the text of the updates is, and the map that they put into.
+/// The path of the text that the updates edit.
 const TEXT: &str = "notes/body";
 
 /// An update of a [`DocumentView`].
@@ -23,13 +23,13 @@ const TEXT: &str = "notes/body";
 pub enum DocumentUpdate {
     /// Inserts a letter at the end of a text.
     Type(u8),
-    /// Deletes every such letter that is seen.
+    /// Deletes every visible occurrence of a letter.
     Erase(u8),
     /// Puts a number at a key.
     Put(u8, u32),
     /// Removes a key.
     Remove(u8),
-    /// Saves the document in place of its changes.
+    /// Compacts the document.
     Save,
 }
 
@@ -38,7 +38,7 @@ impl Arbitrary for DocumentUpdate {
         match u8::arbitrary(g) % 6 {
             0 | 1 => Self::Type(key(g)),
             2 => Self::Erase(key(g)),
-            // Numbers that do not occur twice: Automerge writes nothing where the same is put again.
+            // Use distinct numbers, because Automerge skips a put of the same value.
             3 => Self::Put(key(g), u32::from_be_bytes([0; 4].map(|_: u8| u8::arbitrary(g)))),
             4 if one_in(g, 2) => Self::Remove(key(g)),
             _ => Self::Save,
@@ -54,8 +54,8 @@ fn name(key: u8) -> String {
     alloc::format!("numbers/{}", letter(key))
 }
 
-/// The letters of the text, sorted: those that no erasing of their kind had seen. All numbers at each key: those that no
-/// other write to the key had seen.
+/// Reads the sorted letters that no `Erase` of that letter had seen. For each key, reads the numbers that no other write of the key had
+/// seen.
 impl Lawful for DocumentView {
     type Update = DocumentUpdate;
     type Read = (Vec<char>, BTreeMap<u8, Vec<Value>>);
@@ -81,7 +81,7 @@ impl Lawful for DocumentView {
         let loaded = tested::<Self>().load(rows).expect("rows in memory can be read");
         let doc = loaded.doc();
         let mut letters: Vec<char> =
-            text(doc, TEXT).expect("it is a path").unwrap_or_default().chars().collect();
+            text(doc, TEXT).expect("the path is valid").unwrap_or_default().chars().collect();
         letters.sort_unstable();
         let mut numbers = BTreeMap::new();
         if let Ok(Some((_, map))) = doc.get(ROOT, "numbers") {

@@ -1,4 +1,4 @@
-//! Histories: what replicas do, and two ways to run it.
+//! Random histories of replicas, run both on rows and as a plain record of updates.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeSet;
@@ -13,32 +13,32 @@ use crate::clock::{Timestamp, VersionVector};
 use crate::id::ReplicaId;
 use crate::row::{Delta, Rows};
 
-/// What a few replicas do, one step after another.
+/// A sequence of steps by a few replicas.
 #[derive(Clone, Debug)]
 pub struct History<U> {
     /// How many replicas there are: 3 to 5 when generated.
     pub replicas: u8,
-    /// What they do.
+    /// The steps, in order.
     pub steps: Vec<Step<U>>,
 }
 
-/// One step of one replica. Replicas count round: `by: 7` of five is the third.
+/// One step of one replica. Replica numbers wrap around: of five replicas, `by: 7` is the third.
 #[derive(Clone, Debug)]
 pub enum Step<U> {
-    /// It makes a transaction.
+    /// The replica commits a transaction.
     Act {
-        /// Who.
+        /// The writing replica.
         by: u8,
-        /// When, by its clock, which goes where it likes.
+        /// Its clock, which may jump in either direction.
         clock: u8,
-        /// What, in this order.
+        /// The updates, in order.
         updates: Vec<U>,
     },
-    /// It receives a state that another one was in, possibly long ago.
+    /// The replica merges a current or old state of another replica.
     Receive {
-        /// Who.
+        /// The receiving replica.
         by: u8,
-        /// Whose state.
+        /// The sending replica.
         from: u8,
         /// How many states ago; 0 is the present one.
         age: u8,
@@ -48,11 +48,11 @@ pub enum Step<U> {
 /// One update of the plain record.
 #[derive(Clone, Debug)]
 pub struct Write<U> {
-    /// Its place among all updates. Of two updates of one replica the later has the larger one.
+    /// Its index among all updates. A later update of the same replica has a larger index.
     pub id: usize,
-    /// Who wrote it.
+    /// The writing replica.
     pub replica: ReplicaId,
-    /// When, by the writer's clock.
+    /// The time by the writer's clock.
     pub clock: Timestamp,
     /// Which updates its writer had made or received before, those of the same transaction included.
     pub seen: BTreeSet<usize>,
@@ -61,13 +61,13 @@ pub struct Write<U> {
 }
 
 impl<U> Write<U> {
-    /// The order that decides among updates that have not seen each other: the largest wins.
+    /// The order among concurrent updates. The largest wins.
     pub fn rank(&self) -> (Timestamp, ReplicaId, usize) {
         (self.clock, self.replica, self.id)
     }
 }
 
-/// The updates that one replica has made or received. With an update it holds all that the update had seen.
+/// The updates that one replica has made or received. The set is causally closed.
 #[derive(Debug)]
 pub struct Record<'a, U>(Vec<&'a Write<U>>);
 
@@ -130,11 +130,11 @@ impl<V: Lawful> Universe<V> {
         Record(self.writes.iter().filter(|write| seen.contains(&write.id)).collect())
     }
 
-    /// Whether two updates about one thing had not seen each other, both in transactions that changed something.
+    /// Whether two concurrent updates have the same target, counting only transactions that changed something.
     pub(super) fn is_concurrent(&self) -> bool {
         let writes = || self.writes.iter().filter(|write| !self.idle.contains(&write.id));
         let concurrent = |a: &Write<V::Update>, b: &Write<V::Update>| {
-            // An earlier update never has seen a later one.
+            // An earlier update cannot have seen a later one.
             a.id < b.id && !b.seen.contains(&a.id) && V::about(&a.update) == V::about(&b.update)
         };
         writes().any(|b| writes().any(|a| concurrent(a, b)))

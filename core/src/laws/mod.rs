@@ -1,9 +1,10 @@
 //! The laws that every view obeys, as properties over random histories.
 //!
-//! Problem: a data type that merges wrongly does so in one history of a thousand, months later, on somebody's phone.
-//! Idea: state the laws once, for all types. A *history* lets 3 to 5 replicas write, in transactions of one or several
-//! updates, and receive each other's states: late, twice, out of order or never. It is run twice, once on [`Rows`] through
-//! the view, and once as a plain list of updates, each with the set of updates that it had seen. Then these hold:
+//! Problem: a wrong merge may show in one history of a thousand, months later, on a user's phone.
+//!
+//! Idea: state the laws once, for all types. In a *history*, 3 to 5 replicas write transactions of one or more updates, and receive each
+//! other's states late, twice, out of order or never. The history runs twice: on [`Rows`] through the view, and as a plain list of updates,
+//! each with the updates that it had seen. These laws must hold:
 //!
 //! | law | of any states A, B, C that occur in the history, ⊔ being the join |
 //! |---|---|
@@ -14,13 +15,12 @@
 //! | restriction | A under any vector is below A: joining the two in either order gives A |
 //! | single dots | A is the join, in any order, of its parts A under {r → s}, one for each dot (r, s) that A has seen; and of its parts under the causal past of each transaction in it |
 //! | encoding | decode(encode(x)) = x for states, deltas between states, and transactions |
-//! | convergence | equal vectors mean equal states, at any moment; after everybody has merged everybody all are equal |
+//! | convergence | equal vectors always mean equal states; after each replica has merged all others, all are equal |
 //! | replay | applying one by one the transactions that A contains gives A |
-//! | meaning | at any moment the view reads what the naive model makes of the updates that the replica has received |
+//! | meaning | the view always reads what the naive model computes from the updates that the replica has received |
 //!
-//! The parts of the law *single dots* have vectors because a state always comes with one: the least vector that covers
-//! the dot (r, s) is {r → s}. Restrictions are points of the lattice of joins, not states that anybody was ever in: what
-//! was killed since is missing in them.
+//! A state always has a vector, so the parts in *single dots* have one too: the least vector that covers the dot (r, s) is {r → s}.
+//! Restrictions are points of the join lattice, not past states of a replica: they lack the entries that were killed later.
 //!
 //! The model ([`Lawful::expected`]) sees a [`Record`] and nothing else: no rows, no vectors, no merge.
 //!
@@ -66,14 +66,14 @@ use history::Universe;
 
 /// How many histories [`check_laws`] tries. Each one tries every law.
 pub const CASES: u64 = 1000;
-/// How many of a hundred histories must hold concurrent updates about one thing, else the laws would prove little.
+/// The minimum percentage of histories with concurrent updates of one target. With fewer, the laws would prove little.
 pub const CONCURRENT_PERCENT: u64 = 30;
-/// The size that generators are given: how long their vectors get.
+/// The size parameter of the generators, which bounds the length of their vectors.
 const SIZE: usize = 16;
 
 /// A view under test: how its updates are written and read, and what they mean.
 pub trait Lawful: Sized {
-    /// One update. Generate few different keys, so that replicas meet on them.
+    /// One update. Generate few different keys, so that replicas collide on them.
     type Update: Arbitrary + Debug;
     /// All that the view shows.
     type Read: PartialEq + Debug;
@@ -84,11 +84,11 @@ pub trait Lawful: Sized {
     /// Reads all that the view shows.
     fn read(rows: &Rows) -> Self::Read;
 
-    /// What must be read after exactly these updates, by a model that is too simple to be wrong.
+    /// The expected read after exactly these updates. Keep the model so simple that it is obviously right.
     fn expected(record: &Record<'_, Self::Update>) -> Self::Read;
 
-    /// What the update is about: its key or element. Concurrent updates about one thing are what the laws are for. The
-    /// default suits a type that is one thing as a whole.
+    /// The target of the update: its key or element. It is used to count concurrent updates of one target. The default suits a type that is
+    /// a single value.
     fn about(_update: &Self::Update) -> Value {
         Value::Null
     }
@@ -113,20 +113,20 @@ pub trait Lawful: Sized {
     }
 }
 
-/// What [`check_laws`] went through.
+/// Statistics of a run of [`check_laws`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Checked {
     /// Histories.
     pub cases: u64,
-    /// Histories with concurrent updates about one thing.
+    /// Histories with concurrent updates of one target.
     pub concurrent: u64,
 }
 
 /// Checks all laws of the view on [`CASES`] histories; the same ones every time.
 ///
 /// # Panics
-/// When a law is broken, with the smallest history found that breaks it; and when fewer than [`CONCURRENT_PERCENT`] of
-/// the histories hold concurrent updates about one thing.
+/// If a law is broken. The message has the smallest history found that breaks it. Also if fewer than [`CONCURRENT_PERCENT`] percent of the
+/// histories have concurrent updates of one target.
 pub fn check_laws<V: Lawful>() -> Checked {
     match violation::<V>(0..CASES) {
         Ok(checked) => {
@@ -160,14 +160,14 @@ pub fn violation<V: Lawful>(seeds: Range<u64>) -> Result<Checked, String> {
     Ok(checked)
 }
 
-/// Runs a history. Whether it holds concurrent updates about one thing, or else the law that it breaks.
+/// Runs a history. Returns whether it has concurrent updates of one target, or the law that it breaks.
 fn broken_law<V: Lawful>(history: &History<V::Update>) -> Result<bool, Broken> {
     let universe = Universe::<V>::run(history)?;
     check::all(&universe)?;
     Ok(universe.is_concurrent())
 }
 
-/// Takes away from a history what is not needed to break the law.
+/// Shrinks a history while it still breaks the same law.
 fn smallest<V: Lawful>(mut history: History<V::Update>, mut broken: Broken) -> (History<V::Update>, Broken) {
     while let Some(smaller) = history.shrink().find_map(|smaller| {
         let still = broken_law::<V>(&smaller).err()?;

@@ -1,6 +1,6 @@
-//! What the updates of core's own views mean, in the plainest words that say it.
+//! Naive models of the built-in views.
 //!
-//! Every model looks at a record of updates and at the updates that each had seen. None looks at rows.
+//! Each model uses only a record of updates, and what each update had seen. No model reads rows.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
@@ -18,7 +18,7 @@ use crate::id::ReplicaId;
 use crate::row::{Rows, WriteRows};
 use crate::value::Value;
 
-/// The path of the object that the updates of core's own views are about.
+/// The path of the object under test.
 pub const PATH: &str = "under/test";
 /// How many different keys and elements there are.
 const KEYS: u8 = 3;
@@ -57,8 +57,8 @@ impl Arbitrary for GCounterUpdate {
     }
 }
 
-/// Each replica's running total, from its first update after a clear that it had seen. A clear takes a total away only if
-/// it had seen the newest part of it.
+/// The sum of each replica's running total, counted from the last clear that the replica had seen. A clear removes a total only if it had
+/// seen the total's latest update.
 impl Lawful for GCounterView {
     type Update = GCounterUpdate;
     type Read = u64;
@@ -101,7 +101,7 @@ pub enum PnCounterUpdate {
     Add(i8),
     /// Adds the second number, which is not 0, under a key.
     AddOnce(u8, i8),
-    /// Takes away what is seen.
+    /// Subtracts the amounts that the writer sees.
     Reset,
 }
 
@@ -115,8 +115,8 @@ impl Arbitrary for PnCounterUpdate {
     }
 }
 
-/// The sum of the changes that no reset had seen. Of those under one key the newest counts that had seen no other, and none
-/// of them if a reset had seen any.
+/// The sum of the changes that no reset had seen. For each key, the newest attempt that had seen no other attempt counts. None counts if a
+/// reset had seen any of them.
 impl Lawful for PnCounterView {
     type Update = PnCounterUpdate;
     type Read = i64;
@@ -180,7 +180,7 @@ impl Arbitrary for SetUpdate {
     }
 }
 
-/// The elements with an insertion that no removal had seen; twice, as visited and as asked for.
+/// The elements with an insertion that no removal had seen. They are read twice: by a visit and by lookups.
 impl Lawful for OrSetView {
     type Update = SetUpdate;
     type Read = [Vec<Value>; 2];
@@ -234,7 +234,7 @@ impl Arbitrary for MapUpdate {
     }
 }
 
-/// For each key the values that no later update of the key had seen, by rank; and the first of each, as visited.
+/// For each key, the values that no later update of the key had seen, by rank. Also the winner of each key, read by a visit.
 impl Lawful for LwwMapView {
     type Update = MapUpdate;
     type Read = (BTreeMap<Value, Vec<Value>>, Vec<(Value, Value)>);
@@ -282,7 +282,7 @@ impl Lawful for LwwMapView {
     }
 }
 
-/// The values put by updates that no other update had seen of those that matter, the largest rank first.
+/// The values of the puts that no update selected by `matters` had seen, the largest rank first.
 fn values<U>(
     record: &Record<'_, U>,
     put: impl Fn(&Write<U>) -> Option<u8>,
@@ -364,9 +364,9 @@ impl Lawful for MvRegisterView {
 /// An update of a [`FlagView`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FlagUpdate {
-    /// Switches it on.
+    /// Switches the flag on.
     Enable,
-    /// Switches it off.
+    /// Switches the flag off.
     Disable,
 }
 
@@ -376,7 +376,7 @@ impl Arbitrary for FlagUpdate {
     }
 }
 
-/// On if something switched it on that nothing which switches it off had seen.
+/// The flag is on if there is an enable that no disable had seen.
 impl Lawful for FlagView {
     type Update = FlagUpdate;
     type Read = bool;
@@ -413,7 +413,7 @@ impl Arbitrary for LogUpdate {
     }
 }
 
-/// The entries that no trim had seen, by time, but each behind all that its writer saw: forwards, and backwards.
+/// The entries that no trim had seen, read forwards and backwards. They sort by time, but each follows all entries that its writer saw.
 impl Lawful for LogView {
     type Update = LogUpdate;
     type Read = [Vec<Value>; 2];
@@ -465,16 +465,16 @@ impl Lawful for LogView {
     }
 }
 
-/// An update of a [`ListView`]. Items are known by what they show, so that the model needs no order.
+/// An update of a [`ListView`]. Items are selected by value, so that the model needs no order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ListUpdate {
-    /// Inserts an item that shows the second number; the first one says where.
+    /// Inserts an item: (index, value).
     Insert(u8, u8),
-    /// All that show the first number show the second one.
+    /// Changes all items with the first value to the second.
     Set(u8, u8),
-    /// Moves all that show a number; the second one says where to.
+    /// Moves all items with a value: (value, index).
     Move(u8, u8),
-    /// Removes all that show a number.
+    /// Removes all items with a value.
     Remove(u8),
 }
 
@@ -489,8 +489,8 @@ impl Arbitrary for ListUpdate {
     }
 }
 
-/// What the items show, sorted: those of which an insertion or an edit was seen by no later edit or removal of the item,
-/// with the newest such value. That they are in the right order is tested beside the view.
+/// The sorted values of the items. An item exists if an insertion or edit of it was not seen by a later edit or removal. The newest such
+/// value wins. The tests of the view check the order.
 impl Lawful for ListView {
     type Update = ListUpdate;
     type Read = Vec<Value>;
@@ -536,8 +536,7 @@ impl Lawful for ListView {
     }
 }
 
-/// The items that a record leaves, by the update that inserted them, and what they show. `aims` are the items that each
-/// update was about.
+/// The values of the existing items, keyed by the update that inserted them. `aims` holds the items that each update targeted.
 fn shown_items(
     record: &Record<'_, ListUpdate>,
     aims: &BTreeMap<usize, BTreeSet<usize>>,

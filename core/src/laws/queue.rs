@@ -1,4 +1,4 @@
-//! What the updates of a queue mean: who has done, claimed or given up a job that others had not heard of yet.
+//! The model of a queue under concurrent pushes, claims and completions.
 
 use alloc::collections::BTreeMap;
 use alloc::string::ToString;
@@ -14,29 +14,29 @@ use crate::crdt::{JobId, OnceKey, QueueView, Stage, Terms};
 use crate::row::{Rows, WriteRows};
 use crate::value::Value;
 
-/// An update of a [`QueueView`]. Jobs are pushed under keys, so that replicas meet on them.
+/// An update of a [`QueueView`]. Jobs are pushed under keys, so that replicas collide on them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueUpdate {
-    /// Which job.
+    /// The number of the job.
     pub job: u8,
-    /// What becomes of it.
+    /// The action on the job.
     pub act: JobAct,
 }
 
-/// What becomes of a job.
+/// An action on a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum JobAct {
-    /// It is pushed, unless it is there.
+    /// Pushes the job, unless it exists.
     Push,
-    /// It is claimed.
+    /// Claims the job.
     Claim,
-    /// It did not work, and is to be tried again.
+    /// Reports a failure, so that the job is retried.
     Nack,
-    /// It is given up.
+    /// Makes the job a dead letter.
     Bury,
-    /// It is as it was when it was pushed.
+    /// Resets the state of the job.
     Revive,
-    /// It is done.
+    /// Completes the job.
     Ack,
 }
 
@@ -54,11 +54,11 @@ impl Arbitrary for QueueUpdate {
     }
 }
 
-/// What shows of a job: 0 when it was given up, 1 when it is open, 2 when it is claimed; and how often it was.
+/// The visible state of a job: its stage (0 dead, 1 open, 2 claimed) and its number of tries.
 type Shown = (u8, u32);
 
-/// Of a job that is there: the state that shows among those that no later state, revival, push or end had seen. A claim goes
-/// before what is open, that before what was given up, then the newest.
+/// For each existing job, the winner among the states that no later state, revival, push or completion had seen. A claim beats an open
+/// state, which beats a dead letter. The newest breaks ties.
 impl Lawful for QueueView {
     type Update = QueueUpdate;
     type Read = BTreeMap<Value, Shown>;
@@ -94,7 +94,7 @@ impl Lawful for QueueView {
     }
 
     fn expected(record: &Record<'_, QueueUpdate>) -> Self::Read {
-        // What each update did, in the order in which they saw each other.
+        // The effect of each update, in causal order.
         let mut did = BTreeMap::new();
         for write in record.iter() {
             let before = shown(&record.before(write), &did, write.update.job);
@@ -120,7 +120,7 @@ impl Lawful for QueueView {
     }
 }
 
-/// What an update did when it was made. One that did nothing is not listed.
+/// The effect of an update when it was made. Updates without an effect are not listed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Did {
     Pushes,
@@ -129,7 +129,7 @@ enum Did {
     Ends,
 }
 
-/// What shows of a job after some updates; none when it is not there.
+/// The visible state of a job after some updates; `None` if it does not exist.
 fn shown(record: &Record<'_, QueueUpdate>, did: &BTreeMap<usize, Did>, job: u8) -> Option<Shown> {
     let about = record.iter().filter(|write| write.update.job == job);
     let all: Vec<(&Write<QueueUpdate>, Did)> =
