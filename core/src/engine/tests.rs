@@ -1,5 +1,5 @@
-//! Two engines on one wire that a test may tamper with: what a peer says without proof must not harm, and what it proves
-//! must count. Each of these was found by the simulator.
+//! Tests of two engines on one connection whose frames a test can tamper with. Unproven claims of a peer must do no harm, and proven ones
+//! must take effect. The simulator found each of these cases.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -57,12 +57,12 @@ fn values(engine: &Engine<MemoryStore>, row: u8) -> Vec<Vec<u8>> {
 /// Two engines and one stream between them; 0 opened it.
 struct Pair {
     engines: [Engine<MemoryStore>; 2],
-    /// Commits of engine 1 that a slow disk holds back, instead of making them durable at once.
+    /// If set, collects the commits of engine 1 instead of persisting them, like a slow disk.
     held: Option<Vec<Commit>>,
     wire: VecDeque<(usize, Vec<u8>)>,
     events: [Vec<Event>; 2],
     closed: Vec<(usize, Reason)>,
-    /// By either, for others.
+    /// The gossip messages that either engine published.
     published: Vec<Vec<u8>>,
 }
 
@@ -99,7 +99,7 @@ impl Pair {
         self.drain(1);
     }
 
-    /// Opens a stream and carries frames, each as `tamper` leaves it, until there are none.
+    /// Opens a stream, and delivers frames through `tamper` until none are left.
     fn meet(&mut self, session: u64, tamper: impl FnMut(usize, &mut Message)) {
         self.connect(session);
         self.carry(session, tamper);
@@ -139,7 +139,7 @@ impl Pair {
     }
 }
 
-/// A writes much, with a log of so many bytes; B knows nothing of it.
+/// Two engines with logs of `log_bytes`. A has written five rows that B lacks.
 fn apart(log_bytes: u64) -> Pair {
     let mut pair =
         Pair::new([engine(1, 1, log_bytes, MemoryStore::new()), engine(2, 2, log_bytes, MemoryStore::new())]);
@@ -161,7 +161,7 @@ fn two_engines_meet_and_agree() {
     }
 }
 
-/// A maximal dot with seq 0 in a bulk panicked when the receiver sealed its next delta.
+/// Regression: a frontier dot with seq 0 in a bulk sync caused a panic when the receiver sealed its next delta.
 #[test]
 fn a_frontier_outside_the_vector_of_its_bulk_is_refused() {
     for seq in [0, 6] {
@@ -179,9 +179,9 @@ fn a_frontier_outside_the_vector_of_its_bulk_is_refused() {
     }
 }
 
-/// A vector claimed beyond the signed head let in dots that nothing vouched for.
+/// Regression: a vector beyond the signed head admitted dots that no signature covered.
 #[test]
-fn a_bulk_reaches_no_further_than_what_is_signed() {
+fn a_bulk_beyond_its_signed_heads_is_refused() {
     let mut pair = apart(0);
     pair.meet(1, |to, message| {
         if let (1, Message::BulkHeads(heads)) = (to, message) {
@@ -193,9 +193,9 @@ fn a_bulk_reaches_no_further_than_what_is_signed() {
     assert!(pair.engines[1].version_vector().is_empty());
 }
 
-/// A damaged chain tag, or the bare word that an id had forked, took the id from its owner.
+/// Regression: a damaged chain tag, or an unproven claim of a fork, made the owner give up its id.
 #[test]
-fn the_word_of_a_peer_forks_nothing() {
+fn an_unproven_claim_causes_no_fork() {
     let lie = |forked: bool, chain: u8| {
         move |_: usize, message: &mut Message| match message {
             Message::Hello(hello) => {
@@ -230,7 +230,7 @@ fn the_word_of_a_peer_forks_nothing() {
     }
 }
 
-/// The store of A is copied with its key and its place, and both copies write.
+/// Copies the store of A with its key and lineage. Both copies then write.
 fn cloned(log_bytes: u64, more: u8) -> Pair {
     let mut a = apart(log_bytes);
     let store = a.engines[0].store_mut().clone();
@@ -256,7 +256,7 @@ fn copies_that_both_wrote_keep_what_both_wrote() {
         assert!(pair.closed.is_empty());
         let still = pair.engines.iter().filter(|engine| engine.replica() == own).count();
         assert!(still <= 1, "two copies write under one id: {log_bytes} {more}");
-        // Neither had told any of it: both renamed what they wrote, and what is left under the old id is one history.
+        // Neither copy had published its writes, so both renamed them. The old id keeps a single history.
         for number in [0, 1] {
             assert!(pair.events[number].iter().any(|event| matches!(event, Event::Renamed { .. })));
             assert!(!pair.has_forked(number) && pair.engines[number].stats().renames == 1);
@@ -267,8 +267,8 @@ fn copies_that_both_wrote_keep_what_both_wrote() {
     }
 }
 
-/// With an empty log, sealing a pending delta moved the floor beyond a head that the owner had just been reminded of, and
-/// it gave up its id as if that were another history.
+/// Regression: with an empty log, sealing a pending delta moved the floor past a head that a peer had just sent to its owner. The owner
+/// mistook that head for a fork and gave up its id.
 #[test]
 fn an_owner_knows_its_own_head_while_it_writes() {
     let mut pair = apart(0);
@@ -278,7 +278,7 @@ fn an_owner_knows_its_own_head_while_it_writes() {
     write(&mut pair.engines[0], 1, "pending");
     let you = YouWere::of(&own.unwrap(), &head);
     pair.connect(2);
-    // B greets A, and then reminds it of what is no news to A.
+    // B sends its hello, and then a head that A already knows.
     let mut greeted = false;
     pair.carry(2, |to, message| {
         if to == 0 && core::mem::replace(&mut greeted, true) {
@@ -289,9 +289,9 @@ fn an_owner_knows_its_own_head_while_it_writes() {
     assert_eq!(pair.engines[0].replica(), own);
 }
 
-/// Whoever is alone for months remembers no more of it than is useful, and is still believed.
+/// A device that is offline for months tracks only a bounded number of unpublished deltas, and still syncs without a fork.
 #[test]
-fn who_tells_nobody_does_not_remember_for_ever() {
+fn tracking_of_unpublished_deltas_is_bounded() {
     let mut pair =
         Pair::new([engine(1, 1, 1 << 20, MemoryStore::new()), engine(2, 2, 1 << 20, MemoryStore::new())]);
     for number in 0..200 {
@@ -305,10 +305,10 @@ fn who_tells_nobody_does_not_remember_for_ever() {
     assert_eq!(pair.engines[0].stats().renames, 0);
 }
 
-/// While a slow disk held the commit of a bulk, hellos named the state before it, and the peer offered the bulk again, as
-/// fast as the network was.
+/// Regression: while a slow disk held the commit of a bulk sync, hellos reported the old state. The peer offered the bulk sync again, as
+/// fast as the network allowed.
 #[test]
-fn a_bulk_is_taken_once_however_slow_the_disk() {
+fn a_slow_disk_does_not_repeat_a_bulk() {
     let mut pair = apart(0);
     pair.connect(1);
     pair.held = Some(Vec::new());
@@ -324,9 +324,9 @@ fn a_bulk_is_taken_once_however_slow_the_disk() {
     pair.check_same();
 }
 
-/// What a bulk left out would count as killed.
+/// Entries that a bulk sync omits would otherwise count as killed.
 #[test]
-fn a_bulk_that_lacks_entries_is_given_up_and_asked_for_anew() {
+fn a_bulk_that_lacks_entries_is_aborted_and_retried() {
     let mut pair = apart(0);
     let mut tampered = false;
     pair.meet(1, |to, message| {
@@ -341,10 +341,10 @@ fn a_bulk_that_lacks_entries_is_given_up_and_asked_for_anew() {
     pair.check_same();
 }
 
-/// A bulk told what another copy had written since the last hello, and no head said that it was another history: what it
-/// did not hold passed for dead.
+/// Regression: a bulk sync covered what another copy had written since the last hello, and no head revealed the fork. Entries that the bulk
+/// sync lacked were treated as killed.
 #[test]
-fn a_history_that_no_hello_named_is_seen_before_its_bulk_counts() {
+fn a_fork_after_the_hello_is_detected_before_the_bulk_commits() {
     let mut pair = Pair::new([1, 2].map(|device| engine(device, device, 0, MemoryStore::new())));
     write(&mut pair.engines[1], 1, "both");
     pair.save();
@@ -363,7 +363,7 @@ fn a_history_that_no_hello_named_is_seen_before_its_bulk_counts() {
     pair.save();
     write(&mut pair.engines[0], 4, "news");
     pair.save();
-    // A greets B, hears of what the copy wrote, and then of how much B has. What B offers is lost on the way.
+    // A sends its hello to B, receives the copy's writes, and then B's hello. B's offer is lost.
     pair.connect(2);
     let mut heard = VecDeque::new();
     let space = &copy.engines[0].space;

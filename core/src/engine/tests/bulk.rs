@@ -1,18 +1,18 @@
-//! Bulks that end before their end: what they had brought counts for the next one.
+//! Tests of interrupted bulk syncs. The next attempt reuses the staged entries.
 
 use super::hostile::crowd;
 use super::*;
 use crate::row::RowKey;
 
-/// Row number `number` of more than a byte can count.
+/// The key of a row whose number does not fit into a byte.
 fn wide(number: u32) -> RowKey {
     Object::new(Kind(200), "t").unwrap().row(&number.to_be_bytes()).unwrap()
 }
 
-/// Only the first 32,768 staged dots were told of. The rest of a large bulk was sent again each time, so where links broke, or the log
-/// was too short for it, it never came to an end.
+/// Regression: only the first 32,768 staged dots were reported, so the rest of a large bulk sync was resent each time. With an unreliable
+/// link or a short log, the sync never finished.
 #[test]
-fn all_that_a_bulk_has_brought_is_not_brought_again() {
+fn staged_entries_are_not_sent_again() {
     const ROWS: u32 = 40_000;
     let mut pair = Pair::new([1, 2].map(|device| engine(device, device, 0, MemoryStore::new())));
     for first in (0..ROWS).step_by(4_000) {
@@ -38,7 +38,7 @@ fn all_that_a_bulk_has_brought_is_not_brought_again() {
     pair.check_same();
 }
 
-/// With more replicas than an offer names the taker asks by itself, and has to do so again.
+/// With more replicas than an offer lists, the receiver requests the bulk sync itself, and must repeat the request.
 #[test]
 fn a_bulk_of_many_replicas_that_ends_early_is_asked_for_once_more() {
     let mut pair = Pair::new([crowd(26), engine(250, 250, 0, MemoryStore::new())]);
@@ -50,8 +50,11 @@ fn a_bulk_of_many_replicas_that_ends_early_is_asked_for_once_more() {
     let (mut lost, mut asked, mut frames) = (false, 0, 0);
     pair.meet(2, |to, message| {
         frames += 1;
-        assert!(frames < 300, "it never ends");
-        assert!(!matches!(message, Message::BulkVoid(_)), "it asked before the other knew what is here");
+        assert!(frames < 300, "the sync does not end");
+        assert!(
+            !matches!(message, Message::BulkVoid(_)),
+            "the request came before the sender knew the receiver's state"
+        );
         asked += u32::from(matches!(message, Message::BulkAsk(_)));
         if let (1, Message::BulkChunk(chunk)) = (to, message)
             && !chunk.entries.is_empty()
@@ -65,11 +68,11 @@ fn a_bulk_of_many_replicas_that_ends_early_is_asked_for_once_more() {
     pair.check_same();
 }
 
-/// Whoever wrote more while a bulk ran than the other holds of it was taken for a liar.
+/// Regression: a sender that wrote more during a bulk sync than the receiver buffers was treated as misbehaving.
 #[test]
-fn who_writes_much_during_a_bulk_begins_anew() {
+fn a_bulk_restarts_if_the_sender_writes_too_much() {
     let mut pair = apart(0);
-    // From here on it has a log, which does not reach back.
+    // From here on A has a log, which lacks its earlier writes.
     let store = pair.engines[0].store_mut().clone();
     pair.engines[0] = engine(1, 1, 1 << 24, store);
     pair.connect(1);
@@ -90,7 +93,7 @@ fn who_writes_much_during_a_bulk_begins_anew() {
     pair.check_same();
 }
 
-/// Chunks went on while it was not known whether somebody else writes under the own id: what they told of counted as told.
+/// Regression: chunks were still sent while a fork of the local id was suspected, so their entries counted as published.
 #[test]
 fn a_bulk_waits_while_the_own_id_is_in_doubt() {
     let config = Config {
@@ -112,10 +115,10 @@ fn a_bulk_waits_while_the_own_id_is_in_doubt() {
     let (mut hello, mut in_doubt, mut shown, mut told) = (None, false, false, 0);
     pair.meet(2, |to, message| match message {
         Message::Hello(said) if to == 0 && hello.is_none() => hello = Some(said.clone()),
-        // In place of an acknowledgement: another one follows.
+        // Replace one acknowledgement. Another one follows.
         Message::Ack(_) if to == 0 && !shown => {
             let mut lie = hello.clone().unwrap();
-            let HelloVector::Whole(entries) = &mut lie.vector else { panic!("there are few") };
+            let HelloVector::Whole(entries) = &mut lie.vector else { panic!("a small vector is sent whole") };
             let other =
                 |entry: &VectorEntry| VectorEntry::new(entry.replica, entry.seq(), false, &Chain([9; 32]));
             *entries = BoundedVec::new(entries.iter().map(other).collect()).unwrap();

@@ -1,4 +1,4 @@
-//! A closed space: only what those sign counts who may write, whoever brings it.
+//! Tests that a closed space accepts only changes signed by a writer, whichever peer sends them.
 
 use super::*;
 use crate::id::DeviceKey;
@@ -9,7 +9,7 @@ fn device(number: u8) -> DeviceKey {
     Ed25519::from_seed([number; 32]).device()
 }
 
-/// A device of a closed space, and whose writes count to it.
+/// A device of a closed space that accepts the given writers.
 fn member(number: u8, log_bytes: u64, writers: &[u8]) -> Engine<MemoryStore> {
     let mut space = SpaceId([7; 32]);
     (space.0[0], space.0[1]) = (0xc1, 0x05);
@@ -25,7 +25,7 @@ fn member(number: u8, log_bytes: u64, writers: &[u8]) -> Engine<MemoryStore> {
 }
 
 #[test]
-fn nobody_writes_before_it_is_said_that_they_may() {
+fn a_device_without_write_access_cannot_write() {
     let mut engine = member(1, 1 << 20, &[2]);
     let key = Object::new(Kind(200), "t").unwrap().row(&[1]).unwrap();
     let refused = engine.write(NOW, |tx| tx.put(key, Payload::default()));
@@ -34,7 +34,7 @@ fn nobody_writes_before_it_is_said_that_they_may() {
 }
 
 #[test]
-fn what_a_device_writes_that_may_not_is_taken_by_nobody() {
+fn peers_reject_writes_without_write_access() {
     for log_bytes in [0, 1 << 20] {
         let mut pair = Pair::new([member(1, log_bytes, &[1, 2]), member(2, log_bytes, &[2])]);
         write(&mut pair.engines[0], 1, "forced");
@@ -45,9 +45,9 @@ fn what_a_device_writes_that_may_not_is_taken_by_nobody() {
     }
 }
 
-/// Nothing in a bulk is signed by who wrote it, so a reader could put anything into it.
+/// The entries of a bulk sync are not signed by their authors, so a reader could forge them.
 #[test]
-fn a_reader_passes_on_what_is_signed_and_no_more() {
+fn a_reader_forwards_only_signed_deltas() {
     for (log_bytes, arrives) in [(0, false), (1 << 20, true)] {
         let mut pair = Pair::new([member(1, log_bytes, &[1]), member(2, log_bytes, &[1])]);
         write(&mut pair.engines[0], 1, "a");

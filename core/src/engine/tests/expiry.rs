@@ -1,4 +1,4 @@
-//! Rows with a time to live: hidden from their time on, told once, removed later by who may.
+//! Tests of rows with a time to live. They are hidden on expiry, reported once, and removed later by their author or a hub.
 
 use core::time::Duration;
 
@@ -22,7 +22,7 @@ fn row(key: &str) -> RowKey {
     map().object().row(&crate::value::encode_element(&key.into()).unwrap()).unwrap()
 }
 
-/// Writes a key that lives for so many milliseconds, or for ever.
+/// Writes a key with a time to live in milliseconds, or without one.
 fn put(engine: &mut Engine<MemoryStore>, now: Now, key: &str, value: i64, lives: Option<u64>) {
     let written = engine.write(now, |tx| -> Result<(), WriteError> {
         match lives {
@@ -50,7 +50,7 @@ fn sound(engine: &mut Engine<MemoryStore>) {
     engine.moment().unwrap().check_derived().unwrap();
 }
 
-/// What the engine tells at a time.
+/// The rows that the engine reports as changed on a tick at `now`.
 fn told(pair: &mut Pair, number: usize, now: Now) -> Vec<RowKey> {
     pair.events[number].clear();
     pair.engines[number].handle(now, Input::Tick);
@@ -63,7 +63,7 @@ fn told(pair: &mut Pair, number: usize, now: Now) -> Vec<RowKey> {
 }
 
 #[test]
-fn what_has_expired_is_not_shown_and_is_part_of_the_root_all_the_same() {
+fn expired_rows_are_hidden_but_stay_in_the_root() {
     let mut pair = apart(1 << 20);
     let a = &mut pair.engines[0];
     put(a, NOW, "short", 1, Some(1000));
@@ -96,20 +96,20 @@ fn what_has_expired_is_not_shown_and_is_part_of_the_root_all_the_same() {
         };
         assert_eq!((there(999), there(1000)), ((true, 1, Some(7.into())), (false, 0, None)));
     }
-    // Who looks later than another still has the same data.
+    // A replica with a later clock still has the same root.
     pair.engines[0].handle(at(5000), Input::Tick);
     pair.check_same();
     pair.engines.iter_mut().for_each(sound);
 }
 
-/// Transactions that wait for one commit have one time; what they write lives from when they were made.
+/// Transactions that wait for one commit share a timestamp, but each time to live starts at its own transaction.
 #[test]
 fn time_to_live_counts_from_the_transaction_and_not_from_its_delta() {
     let mut one = engine(1, 1, 0, MemoryStore::new());
     put(&mut one, NOW, "first", 1, Some(1000));
     put(&mut one, at(5000), "second", 2, Some(1000));
     assert_eq!(map().expires(&one.reader(), "second"), Ok(Some(NOW.wall_ms + 6000)));
-    // Undone, an older value shows again for as long as it has left.
+    // An undo restores the older value for its remaining time.
     one.keep_undo(5).unwrap();
     put(&mut one, at(5500), "second", 3, Some(100));
     assert!(one.undo(at(5599)).unwrap().0.is_some_and(|undone| (undone.rows, undone.left) == (1, 0)));
@@ -117,12 +117,12 @@ fn time_to_live_counts_from_the_transaction_and_not_from_its_delta() {
     put(&mut one, at(7000), "third", 3, Some(100));
     assert!(
         one.undo(at(7100)).unwrap().0.is_some_and(|undone| (undone.rows, undone.left) == (0, 1)),
-        "it is gone"
+        "the value has expired"
     );
 }
 
 #[test]
-fn each_is_told_once_when_its_time_comes() {
+fn each_expiry_is_reported_once() {
     let mut pair = apart(0);
     for (key, lives) in [("a", Some(1000)), ("b", Some(1000)), ("c", Some(3000)), ("d", None)] {
         put(&mut pair.engines[0], NOW, key, 1, lives);
@@ -134,23 +134,23 @@ fn each_is_told_once_when_its_time_comes() {
     assert_eq!(told(&mut pair, 0, at(1000)), [row("a"), row("b")]);
     assert_eq!(told(&mut pair, 0, at(1001)), []);
     assert_eq!(due(&pair, 0), Some(NOW.mono_ms + 3000));
-    // What a bulk brings is listed as well, and what expired before that needs no telling.
+    // Rows from a bulk sync are tracked too. Rows that had already expired are not reported.
     pair.meet(1, |_, _| {});
     pair.engines.iter_mut().for_each(sound);
     let _ = told(&mut pair, 1, at(1500));
     assert_eq!(told(&mut pair, 1, at(9000)), [row("c")]);
     assert_eq!(due(&pair, 1), None);
-    // A clock that is put back shows it again, until its time comes again.
+    // If the clock is set back, the row is visible until it expires again.
     assert_eq!(told(&mut pair, 1, at(2000)), []);
     assert_eq!(shown(&pair.engines[1], at(2000)).len(), 2);
     assert_eq!(told(&mut pair, 1, at(3000)), [row("c")]);
-    // One that is put anew is not told at its old time, nor one that is gone.
+    // An overwritten or removed row is not reported at its old expiry time.
     for (key, lives) in [("e", Some(20_000)), ("f", Some(20_000)), ("e", Some(40_000))] {
         put(&mut pair.engines[1], at(4000), key, 1, lives);
     }
     pair.engines[1].write(at(4000), |tx| map().remove(tx, "f")).unwrap();
     pair.save();
-    // The report of a commit comes with the first time again.
+    // The test reports commits at `NOW`, which sets the clock back.
     assert_eq!(told(&mut pair, 1, at(4000)), [row("a"), row("b"), row("c")]);
     assert_eq!(told(&mut pair, 1, at(30_000)), []);
     assert_eq!(told(&mut pair, 1, at(50_000)), [row("e")]);
@@ -158,46 +158,46 @@ fn each_is_told_once_when_its_time_comes() {
 }
 
 #[test]
-fn an_hour_later_its_author_or_a_hub_removes_it() {
+fn the_author_or_a_hub_removes_an_expired_row_after_an_hour() {
     let mut pair = apart(1 << 20);
     pair.meet(1, |_, _| {});
     put(&mut pair.engines[0], NOW, "mine", 1, Some(1000));
     put(&mut pair.engines[1], NOW, "theirs", 2, Some(1000));
     put(&mut pair.engines[0], NOW, "both", 3, Some(1000));
     put(&mut pair.engines[1], NOW, "both", 4, None);
-    // Both go, at different times: two places in the list, one row.
+    // Both entries expire, at different times. So one row has two entries in the expiry index.
     put(&mut pair.engines[0], NOW, "twice", 3, Some(1000));
     put(&mut pair.engines[1], NOW, "twice", 4, Some(2000));
-    put(&mut pair.engines[0], NOW, "anew", 5, Some(1000));
+    put(&mut pair.engines[0], NOW, "again", 5, Some(1000));
     pair.save();
     pair.meet(2, |_, _| {});
-    put(&mut pair.engines[1], NOW, "anew", 6, None);
+    put(&mut pair.engines[1], NOW, "again", 6, None);
     pair.save();
     pair.meet(3, |_, _| {});
     pair.engines[0].keep_undo(5).unwrap();
     let sweep = |pair: &mut Pair, number: usize, later| pair.engines[number].sweep(at(later)).unwrap();
-    assert_eq!(sweep(&mut pair, 0, HOUR + 999), Swept::default(), "clocks differ");
+    assert_eq!(sweep(&mut pair, 0, HOUR + 999), Swept::default(), "the delay allows for clock skew");
     assert!(shown(&pair.engines[0], at(HOUR)).len() == 2);
     let swept = sweep(&mut pair, 0, HOUR + 1000);
     assert_eq!((&*swept.rows, swept.dot.is_some(), swept.more), (&[row("mine")][..], true, false));
-    assert_eq!(pair.engines[0].undo_depth(), (0, 0), "nobody did it who would want it back");
+    assert_eq!(pair.engines[0].undo_depth(), (0, 0), "a sweep is not an undo step");
     assert_eq!(sweep(&mut pair, 0, HOUR + 1000), Swept::default());
     pair.save();
     pair.meet(4, |_, _| {});
     pair.check_same();
-    // A hub takes what its author leaves.
+    // A hub also removes the rows of other authors.
     pair.engines[0].config.hub = true;
     assert_eq!(sweep(&mut pair, 0, 2 * HOUR).rows, [row("theirs"), row("twice")]);
     pair.save();
     pair.meet(5, |_, _| {});
     pair.check_same();
     pair.engines.iter_mut().for_each(sound);
-    let left = [("anew".into(), 6), ("both".into(), 4)];
+    let left = [("again".into(), 6), ("both".into(), 4)];
     pair.engines.iter().for_each(|engine| assert_eq!(shown(engine, at(2 * HOUR)), left));
 }
 
 #[test]
-fn many_are_removed_in_parts_and_what_others_wrote_is_not_looked_at_for_ever() {
+fn a_sweep_works_in_batches_and_gets_past_rows_of_others() {
     let mut pair = apart(0);
     pair.meet(1, |_, _| {});
     let fill = |engine: &mut Engine<MemoryStore>, name: char| {
@@ -227,14 +227,14 @@ fn many_are_removed_in_parts_and_what_others_wrote_is_not_looked_at_for_ever() {
             break;
         }
     }
-    // 1,500 places of the other, a thousand and some a look, and then 256 a look.
+    // The peer has 1,500 index entries, and a call scans just over a thousand. Then each call removes 256 own rows.
     assert_eq!((removed, calls), (1500, 7));
     sound(&mut pair.engines[0]);
 }
 
-/// A store of an older version, or made of an image, has no list of what expires; one that is damaged loses it.
+/// A store has no expiry index if it is from an older version, was made from an image, or was damaged.
 #[test]
-fn a_store_that_comes_without_its_list_builds_it() {
+fn a_missing_expiry_index_is_rebuilt() {
     let mut pair = apart(0);
     for n in 0..5000 {
         put(&mut pair.engines[0], NOW, &alloc::format!("{n:05}"), n, (n % 10 == 0).then_some(1000));
@@ -255,16 +255,16 @@ fn a_store_that_comes_without_its_list_builds_it() {
         store.apply(&Commit::new(0, places.chain([meta.clone()]).collect())).unwrap();
         store
     };
-    // Without the list and its places; with some of them left behind.
+    // First without any index entries, then with one left behind.
     for store in [gone(&places), gone(&places[1..])] {
         pair.engines[0] = engine(1, 5, 0, store);
         pair.engines[0].handle(NOW, Input::Tick);
         pair.save();
         sound(&mut pair.engines[0]);
         assert_eq!(told(&mut pair, 0, at(1000)).len(), 500);
-        assert_eq!(pair.engines[0].indexes(), [], "it is nobody's to drop");
+        assert_eq!(pair.engines[0].indexes(), [], "the expiry index is internal");
     }
-    // A place that is missing, and one too many, are found.
+    // The check detects a missing and a surplus index entry.
     let lost = (store::Table::Index, places[3].clone(), None);
     let more = (store::Table::Index, [&places[3][..], b"x"].concat(), Some(Vec::new()));
     for change in [lost, more] {
@@ -275,9 +275,9 @@ fn a_store_that_comes_without_its_list_builds_it() {
     }
 }
 
-/// The answer stood before what it answered, on every device, where one clock was minutes behind.
+/// Regression: if one clock was minutes behind, a reply sorted before its question on every device.
 #[test]
-fn an_entry_of_a_log_stands_behind_what_its_writer_saw_whatever_the_clocks_say() {
+fn log_entries_keep_causal_order_despite_clock_skew() {
     let mut pair = apart(1 << 20);
     let log = crate::crdt::LogView::at("chat").unwrap();
     let ahead = Now { wall_ms: NOW.wall_ms + 600_000, ..NOW };

@@ -1,4 +1,4 @@
-//! The change feed: what readers are told, and when they are told that they came too late.
+//! Tests of the change feed: its records, its retention and its gaps.
 
 use alloc::string::ToString;
 use alloc::vec::Vec;
@@ -35,7 +35,7 @@ fn payloads(entries: &[Entry]) -> Vec<&[u8]> {
 }
 
 #[test]
-fn it_says_what_was_there_and_what_is_commit_by_commit_wherever_it_was_written() {
+fn the_feed_has_old_and_new_entries_of_local_and_remote_commits() {
     let mut pair = pair(ALL);
     let begin = pair.engines[0].feed_end().unwrap();
     write(&mut pair.engines[0], 1, "one");
@@ -43,7 +43,7 @@ fn it_says_what_was_there_and_what_is_commit_by_commit_wherever_it_was_written()
     pair.save();
     write(&mut pair.engines[0], 1, "uno");
     pair.save();
-    // A bulk: neither side keeps a log.
+    // A bulk sync, because neither side keeps a log.
     write(&mut pair.engines[1], 1, "eins");
     write(&mut pair.engines[1], 3, "drei");
     pair.save();
@@ -69,13 +69,17 @@ fn it_says_what_was_there_and_what_is_commit_by_commit_wherever_it_was_written()
             (3, none, alloc::vec![b"drei".as_slice()], None, 4),
         ]
     );
-    assert_eq!(read(&pair.engines[0], &records[2].cursor).unwrap(), records[3..], "from any place on");
+    assert_eq!(
+        read(&pair.engines[0], &records[2].cursor).unwrap(),
+        records[3..],
+        "a read can start at any cursor"
+    );
     assert_eq!(read(&pair.engines[0], &pair.engines[0].feed_end().unwrap()).unwrap(), []);
     pair.engines[0].check().unwrap();
 }
 
 #[test]
-fn it_is_as_long_as_it_was_asked_to_be_and_says_when_a_reader_is_too_late() {
+fn the_feed_keeps_its_byte_limit_and_reports_gaps() {
     let mut pair = pair(Retention { bytes: 1000, millis: u64::MAX });
     let begin = pair.engines[0].feed_end().unwrap();
     for n in 0..40 {
@@ -90,7 +94,7 @@ fn it_is_as_long_as_it_was_asked_to_be_and_says_when_a_reader_is_too_late() {
     });
     assert!((2..12).contains(&kept.count()), "about a thousand bytes");
     pair.engines[0].check().unwrap();
-    // One commit of more than that is a gap for everybody, and what comes after it is not.
+    // A commit above the retention is a gap for all readers. Later commits are readable.
     (0..100).for_each(|n| write(&mut pair.engines[0], n, "much at once"));
     pair.save();
     assert_eq!(read(&pair.engines[0], &end), None);
@@ -102,7 +106,7 @@ fn it_is_as_long_as_it_was_asked_to_be_and_says_when_a_reader_is_too_late() {
 }
 
 #[test]
-fn what_is_older_than_asked_for_goes_by_the_clock() {
+fn old_feed_records_expire_by_wall_time() {
     let mut engine = with_feed(1, Retention { bytes: u64::MAX, millis: 1000 });
     let save = |engine: &mut Engine<MemoryStore>, wall_ms: u64, value: &str| {
         let key = Object::new(Kind(200), "t").unwrap().row(&[1]).unwrap();
@@ -121,14 +125,18 @@ fn what_is_older_than_asked_for_goes_by_the_clock() {
     save(&mut engine, 10_500, "b");
     assert_eq!(read(&engine, &first).unwrap().len(), 1);
     save(&mut engine, 11_100, "c");
-    assert_eq!(read(&engine, &first).unwrap().len(), 2, "the first one is gone, and was read");
+    assert_eq!(
+        read(&engine, &first).unwrap().len(),
+        2,
+        "only the first record has expired, and the cursor is past it"
+    );
     save(&mut engine, 12_000, "d");
     assert_eq!(read(&engine, &first), None);
     engine.check().unwrap();
 }
 
 #[test]
-fn a_store_that_took_another_way_tells_readers_of_the_first_that_there_is_a_gap() {
+fn a_cursor_from_another_history_gets_a_gap() {
     let mut pair = pair(ALL);
     write(&mut pair.engines[0], 1, "before");
     pair.save();
@@ -141,11 +149,11 @@ fn a_store_that_took_another_way_tells_readers_of_the_first_that_there_is_a_gap(
     pair.save();
     assert_eq!(pair.engines[0].feed_end().unwrap().position(), first.position());
     assert_eq!(read(&pair.engines[0], &first), None, "same number, other history");
-    assert_eq!(read(&pair.engines[0], &shared).unwrap().len(), 1, "up to there it is one");
+    assert_eq!(read(&pair.engines[0], &shared).unwrap().len(), 1, "the shared prefix is still valid");
 }
 
 #[test]
-fn switched_off_it_forgets_and_switched_on_again_it_begins_anew() {
+fn a_disabled_feed_is_deleted_and_restarts_when_enabled() {
     let mut pair = pair(ALL);
     let begin = pair.engines[0].feed_end().unwrap();
     write(&mut pair.engines[0], 1, "noted");
@@ -165,7 +173,7 @@ fn switched_off_it_forgets_and_switched_on_again_it_begins_anew() {
     pair.save();
     assert_eq!(read(&pair.engines[0], &begin), None);
     assert_eq!(pair.engines[0].feed_retention(), Some(ALL));
-    // The same store, opened again, goes on.
+    // The feed continues after the store is reopened.
     let end = pair.engines[0].feed_end().unwrap();
     let store = pair.engines[0].store_mut().clone();
     pair.engines[0] = engine(1, 5, 0, store);
@@ -175,9 +183,9 @@ fn switched_off_it_forgets_and_switched_on_again_it_begins_anew() {
     assert_eq!((records.len(), payloads(&records[0].before)), (1, alloc::vec![b"not noted".as_slice()]));
 }
 
-/// It was switched off instead, and with it an archive of a month.
+/// Regression: giving up a feed switched it off instead, which ended a month-long archive.
 #[test]
-fn one_that_is_given_up_begins_anew_and_keeps_as_much_as_before() {
+fn a_feed_that_is_given_up_restarts_with_the_same_retention() {
     let mut pair = pair(ALL);
     let begin = pair.engines[0].feed_end().unwrap();
     write(&mut pair.engines[0], 1, "noted");
@@ -191,9 +199,9 @@ fn one_that_is_given_up_begins_anew_and_keeps_as_much_as_before() {
     assert_eq!(read(&pair.engines[0], &end).unwrap().len(), 1);
 }
 
-/// A full disk was asked again at once, for ever, and the space could not even be closed.
+/// Regression: a commit to a full disk was retried immediately and forever, and the space could not be closed.
 #[test]
-fn what_nobody_waits_for_is_not_tried_again_at_once() {
+fn a_failed_background_commit_is_retried_after_a_pause() {
     let (mut engine, mut tries) = (engine(1, 1, 0, MemoryStore::new()), 0);
     engine.keep_feed(Some(ALL));
     let mut fail = |engine: &mut Engine<MemoryStore>, now: Now| {
@@ -207,7 +215,7 @@ fn what_nobody_waits_for_is_not_tried_again_at_once() {
         tries
     };
     assert_eq!(fail(&mut engine, NOW), 2);
-    write(&mut engine, 1, "somebody waits");
+    write(&mut engine, 1, "a user waits");
     assert_eq!(fail(&mut engine, NOW), 3);
     let later = Now { mono_ms: engine.poll_timeout().unwrap(), ..NOW };
     engine.handle(later, Input::Tick);
@@ -215,7 +223,7 @@ fn what_nobody_waits_for_is_not_tried_again_at_once() {
 }
 
 #[test]
-fn a_commit_that_fails_leaves_nothing_in_it() {
+fn a_failed_commit_leaves_no_feed_record() {
     let mut pair = pair(ALL);
     let begin = pair.engines[0].feed_end().unwrap();
     write(&mut pair.engines[0], 1, "lost");
@@ -232,7 +240,7 @@ fn a_commit_that_fails_leaves_nothing_in_it() {
 }
 
 #[test]
-fn no_flipped_bit_of_a_record_is_believed() {
+fn a_feed_record_with_a_flipped_bit_is_rejected() {
     let mut pair = pair(ALL);
     let begin = pair.engines[0].feed_end().unwrap();
     write(&mut pair.engines[0], 1, "a");
@@ -250,7 +258,7 @@ fn no_flipped_bit_of_a_record_is_believed() {
         assert_eq!(
             read(&damaged, &begin).map(|records| records.len()),
             Some(1),
-            "what lies before it is sound"
+            "earlier records are intact"
         );
         assert_eq!(read(&damaged, &first), None, "bit {bit}");
         assert!(damaged.check().unwrap_err().contains("feed"));
@@ -258,7 +266,7 @@ fn no_flipped_bit_of_a_record_is_believed() {
 }
 
 #[test]
-fn a_cursor_comes_back_from_its_text_and_nothing_else_does() {
+fn a_cursor_round_trips_and_other_text_is_rejected() {
     let cursor = pair(ALL).engines[0].feed_end().unwrap();
     let text = cursor.to_string();
     assert_eq!(text.parse::<Cursor>().unwrap(), cursor);

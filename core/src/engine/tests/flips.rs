@@ -1,8 +1,8 @@
-//! Frames that are damaged on the way: each bit of them, one at a time.
+//! Tests of frames damaged in transit, by flipping each bit in turn.
 
 use super::*;
 
-/// A has written, B has not. Carries what they say when they meet; `damage` is told to whom a frame goes, and how manieth it is.
+/// Syncs A, which has written, with B. `damage` gets the receiver, the number and the bytes of each frame.
 fn meet(mut damage: impl FnMut(usize, usize, &mut Vec<u8>)) -> Pair {
     let mut pair = Pair::new([1, 2].map(|device| engine(device, device, 1 << 20, MemoryStore::new())));
     write(&mut pair.engines[0], 1, "what A wrote");
@@ -21,7 +21,7 @@ fn meet(mut damage: impl FnMut(usize, usize, &mut Vec<u8>)) -> Pair {
 }
 
 #[test]
-fn whatever_bit_of_a_frame_flips_only_what_was_signed_is_taken_in() {
+fn only_signed_data_is_applied_whichever_bit_flips() {
     let mut frames = Vec::new();
     let pair = meet(|to, _, frame| frames.push((to, frame.len() * 8)));
     assert!(pair.closed.is_empty() && values(&pair.engines[1], 1) == [b"what A wrote"]);
@@ -42,7 +42,7 @@ fn whatever_bit_of_a_frame_flips_only_what_was_signed_is_taken_in() {
                 assert_eq!(here, [b"what A wrote"], "{}", place());
             }
             assert!(!pair.has_forked(0) && !pair.has_forked(1), "{}", place());
-            // And they meet again as if nothing had been.
+            // The next sync must succeed.
             let session = SessionId(1);
             pair.engines.iter_mut().for_each(|engine| engine.handle(NOW, Input::Disconnected { session }));
             pair.save();
@@ -52,5 +52,5 @@ fn whatever_bit_of_a_frame_flips_only_what_was_signed_is_taken_in() {
             pair.check_same();
         }
     }
-    assert!(stopped > 1_000, "of the frame with the delta every bit counts: {stopped}");
+    assert!(stopped > 1_000, "every bit of the delta's frame must matter: {stopped}");
 }

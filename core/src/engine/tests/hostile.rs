@@ -1,4 +1,4 @@
-//! Frames that no honest peer sends: each of these took data, time or memory from whoever believed it.
+//! Tests of frames that no honest peer sends. Each once cost the receiver data, time or memory.
 
 use super::*;
 use crate::id::ReplicaId;
@@ -7,7 +7,7 @@ use crate::limits::GATHERED_BYTES;
 use crate::row::Runs;
 use crate::sync::frame::BulkEntry;
 
-/// The writes of many, in one engine without a log.
+/// An engine without a log that holds the writes of `count` devices.
 pub(super) fn crowd(count: u8) -> Engine<MemoryStore> {
     let mut all = engine(200, 200, 0, MemoryStore::new());
     for device in 1..=count {
@@ -22,7 +22,7 @@ pub(super) fn crowd(count: u8) -> Engine<MemoryStore> {
     all
 }
 
-/// Whose heads did not fit into one frame could not be served: nobody who was away for long ever got to the end.
+/// Regression: a bulk sync failed if its heads did not fit into one frame, so peers that were far behind never caught up.
 #[test]
 fn a_space_that_many_have_written_reaches_a_newcomer() {
     let mut pair = Pair::new([crowd(20), engine(250, 250, 0, MemoryStore::new())]);
@@ -34,9 +34,9 @@ fn a_space_that_many_have_written_reaches_a_newcomer() {
     assert_eq!(values(&pair.engines[1], 20), [b"x"]);
 }
 
-/// Everything after it overflowed, on every device that it came to.
+/// Regression: the next seq overflowed on every device that received such a head.
 #[test]
-fn a_head_beyond_the_last_seq_is_not_believed() {
+fn a_head_beyond_the_last_seq_is_rejected() {
     let mut pair = apart(0);
     pair.meet(1, |to, message| match message {
         Message::BulkChunk(chunk) if to == 1 => chunk.upto = u64::MAX,
@@ -59,10 +59,9 @@ fn a_head_beyond_the_last_seq_is_not_believed() {
     assert!(pair.engines[1].version_vector().is_empty());
 }
 
-/// What was staged and is brought once more was counted twice, in place of something that never came: the commit failed, and with it
-/// what the user had just written.
+/// Regression: a resent staged entry was counted twice, and hid a missing entry. The commit failed, and lost the user's latest write.
 #[test]
-fn what_is_staged_and_brought_again_does_not_stand_for_what_is_missing() {
+fn a_resent_staged_entry_does_not_hide_a_missing_one() {
     let (mut pair, mut staged) = (apart(0), None::<BulkEntry>);
     pair.meet(1, |to, message| match message {
         Message::BulkChunk(chunk) if to == 1 => staged = staged.take().or(chunk.entries.first().cloned()),
@@ -82,9 +81,9 @@ fn what_is_staged_and_brought_again_does_not_stand_for_what_is_missing() {
     assert_eq!((brought, pair.closed.as_slice()), (1, &[(1, Reason::Misbehaved)][..]));
 }
 
-/// Each set of runs was joined with the one before, run by run.
+/// Regression: repeated kill lists for one replica were merged run by run, at a high cost.
 #[test]
-fn a_replica_is_killed_of_once() {
+fn a_delta_lists_the_kills_of_a_replica_once() {
     let mut pair = apart(1 << 20);
     write(&mut pair.engines[0], 1, "b");
     pair.save();
@@ -99,9 +98,9 @@ fn a_replica_is_killed_of_once() {
     assert_eq!(pair.closed, [(1, Reason::Misbehaved)]);
 }
 
-/// Each answer costs a look at all that is live in its range.
+/// Each answer costs a scan of all live dots in its range.
 #[test]
-fn what_was_not_asked_about_or_told_before_is_no_answer() {
+fn an_unrequested_or_repeated_answer_is_refused() {
     for again in [false, true] {
         let mut pair = apart(0);
         pair.meet(1, |_, _| {});
@@ -124,9 +123,9 @@ fn what_was_not_asked_about_or_told_before_is_no_answer() {
     }
 }
 
-/// What was promised and never came was remembered, run by run, until the end.
+/// Regression: live dots whose entries never arrived were kept in memory until the end of the bulk sync.
 #[test]
-fn a_bulk_that_promises_more_than_it_brings_is_given_up() {
+fn a_bulk_with_live_dots_but_no_entries_is_aborted() {
     let (mut pair, mut aborts) = (apart(0), 0);
     pair.meet(1, |to, message| match message {
         Message::BulkChunk(chunk) if to == 1 => {
@@ -139,7 +138,7 @@ fn a_bulk_that_promises_more_than_it_brings_is_given_up() {
     assert!(aborts > 0 && pair.closed.is_empty(), "{aborts} {:?}", pair.closed);
 }
 
-/// Replicas of which nothing is live were remembered, as many as a peer could think of.
+/// Regression: a peer could fill memory with any number of replicas without live dots.
 #[test]
 fn a_bulk_of_too_many_replicas_is_given_up() {
     let (mut pair, mut aborts) = (apart(0), 0);
@@ -162,11 +161,11 @@ fn a_bulk_of_too_many_replicas_is_given_up() {
         }
         pair.drain(to);
     }
-    // The other side has heard of frames that it never sent.
+    // The sender gets acknowledgements for frames that it never sent.
     assert_eq!((aborts, pair.closed.as_slice()), (1, &[(0, Reason::Misbehaved)][..]));
 }
 
-/// A server could keep the only place for ever, by a frame every now and then.
+/// Regression: a sender could hold the only bulk slot forever by sending an occasional frame.
 #[test]
 fn a_slow_bulk_gives_way_where_another_peer_waits() {
     for waits in [false, true] {
@@ -198,7 +197,7 @@ fn a_slow_bulk_gives_way_where_another_peer_waits() {
         let now = Now { mono_ms: 62_000, ..NOW };
         pair.engines[1].handle(now, Input::Tick);
         assert_eq!(pair.engines[1].stats().bulk_aborted, u64::from(waits));
-        // Whoever answered first had the place next, and that was the same peer again.
+        // Regression: the slot went to the first peer that answered, which was the slow peer again.
         let mut is_asked = |session| {
             let frame = frame::seal(&Message::BulkOffer);
             pair.engines[1].handle(now, Input::Received { session: SessionId(session), frame });
@@ -214,9 +213,9 @@ fn a_slow_bulk_gives_way_where_another_peer_waits() {
     }
 }
 
-/// Whoever minds no window filled memory while the disk was slow.
+/// Regression: a peer that ignored the window filled memory while the disk was slow.
 #[test]
-fn what_comes_faster_than_the_disk_writes_waits_and_who_goes_on_is_cut_off() {
+fn deltas_queue_behind_a_slow_disk_until_the_sender_is_disconnected() {
     for (rows, cut) in [(20, false), (40, true)] {
         let config =
             Config { window_bytes: usize::MAX, push: Push::Streams, ..Config::new(SpaceId([7; 32])) };

@@ -1,4 +1,4 @@
-//! Secondary indexes: in step with the rows, whoever changes them.
+//! Tests that secondary indexes follow local and remote changes of the rows.
 
 use alloc::collections::BTreeMap;
 use alloc::string::{String, ToString};
@@ -42,7 +42,7 @@ fn listed(engine: &Engine<MemoryStore>, index: &IndexSpec, span: &Span, back: bo
 }
 
 fn all(engine: &Engine<MemoryStore>, index: &IndexSpec) -> Vec<String> {
-    listed(engine, index, &Span::equal(&[]), false).expect("it is there")
+    listed(engine, index, &Span::equal(&[]), false).expect("the index exists")
 }
 
 fn build(engine: &mut Engine<MemoryStore>, index: &IndexSpec) {
@@ -55,7 +55,7 @@ fn rows_are_listed_by_what_they_hold_as_they_change() {
     let index = by(&["owner", "due"]);
     let a = &mut pair.engines[0];
     put(a, "t1", Some(task("bo", 2)));
-    assert_eq!(listed(a, &index, &Span::equal(&[]), false), None, "nobody asked for it yet");
+    assert_eq!(listed(a, &index, &Span::equal(&[]), false), None, "the index is not built yet");
     build(a, &index);
     put(a, "t2", Some(task("ada", 7)));
     put(a, "t3", Some(task("bo", -1)));
@@ -70,7 +70,7 @@ fn rows_are_listed_by_what_they_hold_as_they_change() {
     put(a, "t4", None);
     assert_eq!(all(a, &index), ["t2", "t1", "t3"]);
     pair.save();
-    // What a bulk brings, and what it takes away.
+    // A bulk sync adds and removes rows.
     put(&mut pair.engines[1], "t9", Some(task("moe", 1)));
     pair.save();
     pair.meet(1, |_, _| {});
@@ -80,15 +80,15 @@ fn rows_are_listed_by_what_they_hold_as_they_change() {
     pair.meet(2, |_, _| {});
     assert_eq!(all(&pair.engines[0], &index), ["t2", "t9", "t3"]);
     pair.check_same();
-    // It lies in the store.
+    // The index is persistent.
     let store = pair.engines[0].store_mut().clone();
     let again = engine(1, 7, 0, store);
     assert_eq!((all(&again, &index), again.indexes()), (all(&pair.engines[0], &index), alloc::vec![index]));
 }
 
-/// Whole numbers came before fractions, so a range of both missed some.
+/// Regression: the old order put integers before floats, so a mixed range missed rows.
 #[test]
-fn one_in_the_order_of_an_older_version_is_built_anew() {
+fn an_index_in_an_older_order_is_rebuilt() {
     let mut pair = apart(0);
     let index = by(&["due"]);
     put(&mut pair.engines[0], "t1", Some(task("ada", 30)));
@@ -108,7 +108,7 @@ fn one_in_the_order_of_an_older_version_is_built_anew() {
     again.check().unwrap();
 }
 
-/// It was listed by the newest value for ever, and nothing found it by what showed.
+/// Regression: a row stayed indexed by its expired newest value, and was not found by its visible value.
 #[test]
 fn a_row_is_listed_by_what_shows_once_a_newer_value_has_expired() {
     let mut pair = apart(1 << 20);
@@ -154,7 +154,7 @@ fn the_newest_of_concurrent_values_counts() {
 }
 
 #[test]
-fn one_on_many_rows_is_built_in_steps_while_they_change_and_dropped_in_steps() {
+fn a_large_index_is_built_and_dropped_in_steps_during_writes() {
     let mut pair = apart(0);
     let index = by(&["due"]);
     let mut rows = BTreeMap::new();
@@ -177,14 +177,14 @@ fn one_on_many_rows_is_built_in_steps_while_they_change_and_dropped_in_steps() {
         };
     };
     while !pair.engines[0].build_index(&index).unwrap() {
-        // Before the place that is reached, and behind it.
+        // Change rows before and after the position that the build has reached.
         for (at, due) in
             [(100 + steps, Some(11)), (4900 - steps, Some(12)), (200 + steps, None), (4800 - steps, None)]
         {
             change(&mut pair, alloc::format!("t{at:05}"), due);
         }
         if steps == 1 {
-            // A step that is lost, and everything else of its commit with it.
+            // The commit of one step fails.
             pair.save();
             pair.engines[0].build_index(&index).unwrap();
             while let Some(output) = pair.engines[0].poll_output() {
@@ -243,12 +243,12 @@ fn an_index_that_does_not_fit_its_rows_is_found() {
         engine(1, 3, 0, store)
     };
     assert!(damaged((places[0].clone(), None)).check().unwrap_err().contains("index of tasks"));
-    let mut anew = damaged((places[0].clone(), None));
-    anew.give_up_derived();
-    assert_eq!(listed(&anew, &index, &Span::equal(&[]), false), None);
-    build(&mut anew, &index);
-    assert_eq!(all(&anew, &index), ["t1", "t2"]);
-    // The list of them is gone, and what they listed is still there.
+    let mut rebuilt = damaged((places[0].clone(), None));
+    rebuilt.give_up_derived();
+    assert_eq!(listed(&rebuilt, &index, &Span::equal(&[]), false), None);
+    build(&mut rebuilt, &index);
+    assert_eq!(all(&rebuilt, &index), ["t1", "t2"]);
+    // The list of indexes is damaged, but their entries remain.
     let mut store = sound.clone();
     let change = (store::Table::Meta, b"indexes".to_vec(), Some(alloc::vec![255]));
     store.apply(&Commit::new(0, alloc::vec![change])).unwrap();
@@ -261,7 +261,7 @@ fn an_index_that_does_not_fit_its_rows_is_found() {
         place[bit / 8] ^= 1 << (bit % 8);
         let wrong = damaged((place, Some(Vec::new())));
         assert!(wrong.check().is_err(), "bit {bit}");
-        // Whoever reads it gets what is right, or an error.
+        // A reader gets either the right result or an error.
         let mut keys = 0;
         let read = wrong.reader().scan_index(&index, &Span::equal(&[]), false, &mut |_, _| {
             keys += 1;
@@ -271,7 +271,7 @@ fn an_index_that_does_not_fit_its_rows_is_found() {
     }
 }
 
-/// A store that counts what is read of it.
+/// A store that counts its reads.
 #[derive(Clone)]
 struct Counting(MemoryStore, alloc::rc::Rc<core::cell::Cell<u64>>);
 
@@ -303,7 +303,7 @@ impl Store for Counting {
 }
 
 #[test]
-fn the_first_fifty_cost_the_same_of_many_rows_as_of_few() {
+fn the_cost_of_fifty_results_is_independent_of_the_row_count() {
     let reads = |rows: i64| {
         let store = Counting(MemoryStore::new(), alloc::rc::Rc::default());
         let counted = store.1.clone();
@@ -337,5 +337,5 @@ fn the_first_fifty_cost_the_same_of_many_rows_as_of_few() {
     };
     let (few, many) = (reads(250), reads(5000));
     assert_eq!(few, many);
-    assert!(many <= 101, "an entry of the index and a row for each, and not {many}");
+    assert!(many <= 101, "expected one index entry and one row for each result, got {many} reads");
 }

@@ -1,4 +1,4 @@
-//! What happens while the end of a bulk sync is on its way to the disk.
+//! Tests of writes and failures while the commit that ends a bulk sync is in flight.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,7 @@ use crate::store::{Commit, MemoryStore, Store, StoreError, Table};
 use crate::sync::frame;
 use crate::sync::message::{Message, YouWere};
 
-/// B has taken in all that A holds, and its disk has the commit that ends it.
+/// B has received all data of A. Returns the pair and B's final commit, which is not persisted yet.
 pub(super) fn merging() -> (Pair, Commit) {
     let mut pair = apart(0);
     write(&mut pair.engines[1], 8, "b, before");
@@ -35,46 +35,46 @@ fn row(pair: &Pair, row: u8) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn writes_made_meanwhile_are_seen_at_once_and_are_there_afterwards() {
+fn writes_during_a_merge_are_visible_and_survive_it() {
     let (mut pair, commit) = merging();
     assert!(row(&pair, 0).is_empty(), "not yet");
-    // One that a second one of the same delta replaces, one in a row that the merge brings, one that removes nothing of it.
+    // Two writes of one delta replace a local row. A third goes to a row that the merge also writes, and must not kill the merged entry.
     write(&mut pair.engines[1], 8, "b, replaced");
-    write(&mut pair.engines[1], 8, "b, meanwhile");
-    write(&mut pair.engines[1], 0, "b, meanwhile");
+    write(&mut pair.engines[1], 8, "b, during");
+    write(&mut pair.engines[1], 0, "b, during");
     pair.drain(1);
-    assert_eq!(row(&pair, 0), [b"b, meanwhile"]);
+    assert_eq!(row(&pair, 0), [b"b, during"]);
     pair.persist(1, &commit);
     pair.held = None;
     pair.drain(1);
-    assert_eq!(row(&pair, 8), [b"b, meanwhile"]);
+    assert_eq!(row(&pair, 8), [b"b, during"]);
     let mut both = row(&pair, 0);
     both.sort_unstable();
-    assert_eq!(both, [b"a".to_vec(), b"b, meanwhile".to_vec()], "they did not see each other");
+    assert_eq!(both, [b"a".to_vec(), b"b, during".to_vec()], "the writes are concurrent");
     assert_eq!(row(&pair, 4), [b"a"]);
     let changed = |event: &Event| matches!(event, Event::Changed { rows, more: false } if rows.len() >= 5);
-    assert!(pair.events[1].iter().any(changed), "whoever watches is told of the rows");
+    assert!(pair.events[1].iter().any(changed), "the changed rows are reported");
     pair.carry(1, |_, _| {});
     pair.check_same();
 }
 
-/// The commit fails, and comes once more without the merge.
+/// Fails the commit, and returns its retry without the merge.
 fn fail(pair: &mut Pair, commit: &Commit) -> Commit {
     let result = Err(StoreError::Full("planted".into()));
     pair.engines[1].handle(NOW, Input::Persisted { commit: commit.id, result });
     pair.drain(1);
-    let again = pair.held.as_mut().unwrap().pop().expect("it comes again");
+    let again = pair.held.as_mut().unwrap().pop().expect("the commit is retried");
     assert!(again.id == commit.id && again.merge.is_none());
     again
 }
 
-/// A disk with room for a row and not for a bulk lost every row that was written while the bulk came, and with each try more.
+/// Regression: a disk with room for a row but not for the bulk sync lost every row written during the sync, on each attempt.
 #[test]
-fn a_merge_that_fails_takes_nothing_along_and_is_made_again_after_a_rest() {
+fn a_failed_merge_loses_no_writes_and_is_retried_later() {
     let (mut pair, commit) = merging();
-    write(&mut pair.engines[1], 8, "b, meanwhile");
+    write(&mut pair.engines[1], 8, "b, during");
     let again = fail(&mut pair, &commit);
-    assert_eq!(row(&pair, 8), [b"b, meanwhile"]);
+    assert_eq!(row(&pair, 8), [b"b, during"]);
     assert!(row(&pair, 0).is_empty());
     pair.persist(1, &again);
     pair.held = None;
@@ -82,8 +82,8 @@ fn a_merge_that_fails_takes_nothing_along_and_is_made_again_after_a_rest() {
     pair.engines.iter().for_each(|engine| engine.check().unwrap());
     assert!(!pair.events[1].iter().any(|event| matches!(event, Event::Lost { .. })));
     pair.carry(1, |_, _| {});
-    assert!(row(&pair, 0).is_empty(), "the disk is left alone for a while");
-    // On the same stream, and without anything new.
+    assert!(row(&pair, 0).is_empty(), "the retry waits");
+    // The retry uses the same stream, and needs no new changes.
     let later = Now { mono_ms: NOW.mono_ms + 3_000, ..NOW };
     assert!(pair.engines[1].poll_timeout().is_some_and(|at| at <= later.mono_ms));
     pair.engines[1].handle(later, Input::Tick);
@@ -93,15 +93,15 @@ fn a_merge_that_fails_takes_nothing_along_and_is_made_again_after_a_rest() {
         pair.drain(to);
     }
     assert_eq!(row(&pair, 0), [b"a"]);
-    assert_eq!(row(&pair, 8), [b"b, meanwhile"]);
+    assert_eq!(row(&pair, 8), [b"b, during"]);
     pair.check_same();
 }
 
-/// Not even that finds room: then memory is what was durable before.
+/// If the retry without the merge fails too, memory returns to the last durable state.
 #[test]
-fn what_was_to_be_durable_with_a_merge_is_lost_when_it_fails_alone_too() {
+fn writes_are_lost_if_the_retry_without_the_merge_fails() {
     let (mut pair, commit) = merging();
-    write(&mut pair.engines[1], 8, "b, meanwhile");
+    write(&mut pair.engines[1], 8, "b, during");
     let again = fail(&mut pair, &commit);
     let result = Err(StoreError::Full("planted".into()));
     pair.engines[1].handle(NOW, Input::Persisted { commit: again.id, result });
@@ -148,9 +148,9 @@ fn an_entry_that_is_missing_ends_the_merge_before_anything_is_written() {
     assert_eq!(store, before);
 }
 
-/// Evidence of another history of the own id, while memory is not yet what the merge makes of it.
+/// Evidence of a fork of the local id arrives while the merge is in flight.
 #[test]
-fn what_was_never_told_is_renamed_once_the_merge_has_arrived() {
+fn unpublished_deltas_are_renamed_after_the_merge() {
     for fails in [false, true] {
         let (mut pair, commit) = merging();
         let own = pair.engines[1].replica().unwrap();
@@ -162,13 +162,17 @@ fn what_was_never_told_is_renamed_once_the_merge_has_arrived() {
                 copy.handle(NOW, Input::Persisted { commit: commit.id, result });
             }
         }
-        write(&mut pair.engines[1], 8, "b, meanwhile");
+        write(&mut pair.engines[1], 8, "b, during");
         let evidence = Message::YouWere(YouWere::of(&own, copy.space.durable.heads.get(&own).unwrap()));
         let frame = frame::seal(&evidence);
         pair.engines[1].handle(NOW, Input::Received { session: SessionId(1), frame });
         pair.drain(1);
-        assert_eq!((pair.engines[1].replica(), pair.engines[1].stats().renames), (Some(own), 0), "it waits");
-        assert!(pair.engines[1].space.is_parting(), "and nothing is told");
+        assert_eq!(
+            (pair.engines[1].replica(), pair.engines[1].stats().renames),
+            (Some(own), 0),
+            "the rename waits"
+        );
+        assert!(pair.engines[1].space.is_parting(), "publishing is paused");
         let commit = if fails { fail(&mut pair, &commit) } else { commit };
         pair.persist(1, &commit);
         pair.held = None;
@@ -176,7 +180,7 @@ fn what_was_never_told_is_renamed_once_the_merge_has_arrived() {
         assert!(pair.events[1].contains(&Event::NewIncarnation { old: own }));
         assert_ne!(pair.engines[1].replica(), Some(own));
         assert_eq!(pair.engines[1].stats().renames, 1);
-        assert_eq!(row(&pair, 8), [b"b, meanwhile"]);
+        assert_eq!(row(&pair, 8), [b"b, during"]);
         assert!(!pair.engines[1].space.is_parting());
         pair.carry(1, |_, _| {});
         pair.meet(2, |_, _| {});

@@ -1,4 +1,4 @@
-//! Receipts for gossip, and reports that put a hello off.
+//! Tests of receipts for gossip, and of reports that postpone a hello.
 
 use super::*;
 

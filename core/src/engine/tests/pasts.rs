@@ -1,4 +1,4 @@
-//! Why a row holds what it does: what the log, the feed and nothing at all can tell.
+//! Tests of row history, from the log, from the feed, and without either.
 
 use alloc::vec;
 
@@ -38,7 +38,7 @@ fn live(past: &Past) -> Vec<&[u8]> {
 }
 
 #[test]
-fn what_was_written_over_is_known_with_who_did_it() {
+fn history_has_overwritten_entries_and_who_replaced_them() {
     let mut pair = pair(LOG);
     write(&mut pair.engines[0], 1, "first");
     write(&mut pair.engines[0], 2, "other");
@@ -49,7 +49,7 @@ fn what_was_written_over_is_known_with_who_did_it() {
     for number in [0, 1] {
         let (past, since) = past(&mut pair.engines[number], 1);
         assert_eq!((live(&past), since), (vec![&b"second"[..]], None));
-        let [gone] = &past.gone[..] else { panic!("one was written over: {past:?}") };
+        let [gone] = &past.gone[..] else { panic!("expected one overwritten entry: {past:?}") };
         let by = gone.by.expect("the log has it");
         assert_eq!((&*gone.entry.payload, gone.entry.dot.replica, by.author), (&b"first"[..], a, b));
         assert_eq!((by.wrote, by.time), (Some(past.live[0].dot), past.live[0].timestamp()));
@@ -57,7 +57,7 @@ fn what_was_written_over_is_known_with_who_did_it() {
 }
 
 #[test]
-fn of_writes_made_apart_the_first_that_is_told_wins() {
+fn the_winner_of_concurrent_writes_is_listed_first() {
     let mut pair = pair(LOG);
     write(&mut pair.engines[0], 1, "a");
     write(&mut pair.engines[1], 1, "b");
@@ -68,7 +68,7 @@ fn of_writes_made_apart_the_first_that_is_told_wins() {
 }
 
 #[test]
-fn a_removed_row_says_who_removed_it() {
+fn history_names_who_removed_a_row() {
     let mut pair = pair(LOG);
     write(&mut pair.engines[0], 1, "a");
     pair.meet(1, |_, _| {});
@@ -80,7 +80,7 @@ fn a_removed_row_says_who_removed_it() {
 }
 
 #[test]
-fn where_the_log_ends_the_feed_goes_on_and_without_one_it_is_said() {
+fn the_feed_extends_history_and_incomplete_history_is_marked() {
     for has_feed in [false, true] {
         let mut pair = pair(0);
         if has_feed {
@@ -91,15 +91,15 @@ fn where_the_log_ends_the_feed_goes_on_and_without_one_it_is_said() {
         write(&mut pair.engines[0], 1, "b");
         pair.save();
         let (past, since) = past(&mut pair.engines[0], 1);
-        assert!(since.is_some(), "not all that happened is known");
+        assert!(since.is_some(), "the history is incomplete");
         let gone: Vec<&[u8]> = past.gone.iter().map(|gone| &*gone.entry.payload).collect();
         assert_eq!((live(&past), gone), (vec![&b"b"[..]], if has_feed { vec![&b"a"[..]] } else { vec![] }));
     }
 }
 
-/// A bulk sync says what is live, and not who removed the rest.
+/// A bulk sync carries the live entries, but not who removed the others.
 #[test]
-fn what_a_bulk_took_away_has_nobody_to_name() {
+fn a_removal_by_a_bulk_has_no_author() {
     let mut pair = Pair::new([engine(1, 1, LOG, MemoryStore::new()), engine(2, 2, 0, MemoryStore::new())]);
     write(&mut pair.engines[0], 1, "a");
     pair.meet(1, |_, _| {});
@@ -110,7 +110,7 @@ fn what_a_bulk_took_away_has_nobody_to_name() {
 }
 
 #[test]
-fn of_many_rows_the_last_to_change_are_told() {
+fn history_lists_the_most_recently_changed_rows() {
     let mut pair = pair(LOG);
     for row in 0..10 {
         write(&mut pair.engines[0], row, "a");
@@ -124,13 +124,13 @@ fn of_many_rows_the_last_to_change_are_told() {
     assert!(rows[0].live.is_empty());
 }
 
-/// A device whose clock had been a year ahead went on dating its changes a year ahead.
+/// Regression: a device whose clock had been a year ahead kept dating its changes a year ahead.
 #[test]
 fn a_corrected_clock_dates_changes_correctly_again() {
     let (today, year) = (1_800_000_000_000, 365 * 24 * 3_600_000);
     let mut device = engine(1, 1, LOG, MemoryStore::new());
     let key = Object::new(Kind(200), "t").unwrap().row(&[1]).unwrap();
-    // The last clock has lost its battery.
+    // The last clock was reset by a dead battery.
     for (wall_ms, dated) in [(today + year, today + year), (today, today), (5, today)] {
         device.correct_clock(wall_ms);
         device.write(Now { wall_ms, ..NOW }, |tx| tx.put(key.clone(), Payload::default())).unwrap();

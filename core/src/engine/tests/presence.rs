@@ -1,4 +1,4 @@
-//! Presence: shown as long as it was said to last, in the order in which it was said, and never made up.
+//! Tests of presence: its time to live, its order and its authenticity.
 
 use super::*;
 use crate::limits::{PRESENCE_BYTES, PRESENCE_LONGEST_MS, PRESENT};
@@ -22,7 +22,7 @@ fn begin(engine: &mut Engine<MemoryStore>) {
     }
 }
 
-/// What an engine publishes at a time, and whether it says that presence changed.
+/// Ticks an engine. Returns the published frames, and whether presence changed.
 fn turn(engine: &mut Engine<MemoryStore>, now: Now) -> (Vec<Vec<u8>>, bool) {
     engine.handle(now, Input::Tick);
     let (mut frames, mut changed) = (Vec::new(), false);
@@ -36,7 +36,7 @@ fn turn(engine: &mut Engine<MemoryStore>, now: Now) -> (Vec<Vec<u8>>, bool) {
     (frames, changed)
 }
 
-/// What an engine makes of a frame.
+/// Delivers a gossip frame. Returns the verdict, and whether presence changed.
 fn hear(engine: &mut Engine<MemoryStore>, now: Now, frame: &[u8]) -> (Verdict, bool) {
     engine.handle(now, Input::Gossiped { id: GossipId(1), frame: frame.to_vec() });
     let (mut verdict, mut changed) = (None, false);
@@ -55,7 +55,7 @@ fn shown(engine: &Engine<MemoryStore>, now: Now) -> Vec<Vec<u8>> {
     engine.present(now).into_iter().map(|present| present.value).collect()
 }
 
-/// What an engine says of itself at a time.
+/// Sets the presence of an engine, and returns the published frame.
 fn say(engine: &mut Engine<MemoryStore>, now: Now, value: Option<&str>) -> Vec<u8> {
     assert!(engine.set_presence(now, value.map(str::as_bytes), 900));
     let (mut frames, _) = turn(engine, now);
@@ -64,7 +64,7 @@ fn say(engine: &mut Engine<MemoryStore>, now: Now, value: Option<&str>) -> Vec<u
 }
 
 #[test]
-fn it_is_shown_until_its_time_is_over_and_said_again_before_that() {
+fn presence_expires_and_is_refreshed_before_that() {
     let (mut ada, mut bo) = (alone(1), alone(2));
     let first = say(&mut ada, at(1000), Some("here"));
     assert_eq!(hear(&mut bo, at(5000), &first), (Verdict::Relay, true));
@@ -75,18 +75,22 @@ fn it_is_shown_until_its_time_is_over_and_said_again_before_that() {
     );
     assert_eq!(ada.poll_timeout(), Some(1300), "three times in its time to live");
     let (again, _) = turn(&mut ada, at(1300));
-    assert_eq!(hear(&mut bo, at(5300), &again[0]), (Verdict::Relay, false), "no news, and lasts longer");
+    assert_eq!(
+        hear(&mut bo, at(5300), &again[0]),
+        (Verdict::Relay, false),
+        "a refresh only extends the time to live"
+    );
     assert_eq!(bo.poll_timeout(), Some(6200));
     assert_eq!((shown(&bo, at(6199)).len(), shown(&bo, at(6200)).len()), (1, 0));
     assert_eq!(turn(&mut bo, at(6199)), (Vec::new(), false));
     assert_eq!(turn(&mut bo, at(6200)), (Vec::new(), true));
     assert_eq!((turn(&mut bo, at(6201)), bo.poll_timeout()), ((Vec::new(), false), None));
-    assert!(shown(&ada, at(1300)).is_empty(), "nobody is present to oneself");
+    assert!(shown(&ada, at(1300)).is_empty(), "a device does not list itself");
     assert!(ada.version_vector().is_empty() && bo.version_vector().is_empty(), "nothing is stored");
 }
 
 #[test]
-fn what_comes_twice_late_or_out_of_order_is_not_shown() {
+fn duplicate_or_stale_presence_is_ignored() {
     let (mut ada, mut bo) = (alone(1), alone(2));
     let frames = [(1000, Some("one")), (1100, Some("two")), (1200, Some("three")), (1300, None)]
         .map(|(ms, value)| say(&mut ada, at(ms), value));
@@ -94,23 +98,19 @@ fn what_comes_twice_late_or_out_of_order_is_not_shown() {
     assert_eq!(hear(&mut bo, at(2), &frames[0]), (Verdict::Ignore, false));
     assert_eq!(hear(&mut bo, at(3), &frames[1]), (Verdict::Ignore, false));
     assert_eq!(shown(&bo, at(3)), [b"two"]);
-    assert_eq!(hear(&mut bo, at(4), &frames[3]), (Verdict::Relay, true), "it goes");
+    assert_eq!(hear(&mut bo, at(4), &frames[3]), (Verdict::Relay, true), "the device leaves");
     assert_eq!(hear(&mut bo, at(5), &frames[2]), (Verdict::Ignore, false));
     assert!(shown(&bo, at(5)).is_empty());
-    assert_eq!(
-        turn(&mut bo, at(2000)),
-        (Vec::new(), false),
-        "what does not show is forgotten without a word"
-    );
-    // A goodbye is said once, and by those alone who were here.
+    assert_eq!(turn(&mut bo, at(2000)), (Vec::new(), false), "an invisible entry expires without an event");
+    // A goodbye is sent once, and only by a device that was present.
     assert_eq!((turn(&mut ada, at(9000)).0.len(), ada.poll_timeout()), (0, None));
     assert!(bo.set_presence(at(2000), None, 900));
     assert_eq!(turn(&mut bo, at(2000)).0.len(), 0);
-    assert_eq!(hear(&mut ada, at(9000), &frames[2]).0, Verdict::Ignore, "its own words");
+    assert_eq!(hear(&mut ada, at(9000), &frames[2]).0, Verdict::Ignore, "a device ignores its own messages");
 }
 
 #[test]
-fn many_changes_are_said_a_few_times_and_the_last_of_them_always() {
+fn rapid_changes_are_throttled_and_the_last_is_sent() {
     let (mut ada, mut bo) = (alone(1), alone(2));
     let mut said = Vec::new();
     for ms in 1000..1200 {
@@ -126,18 +126,18 @@ fn many_changes_are_said_a_few_times_and_the_last_of_them_always() {
     assert_eq!(
         (hear(&mut bo, at(1), &bye).0, shown(&bo, at(1)).len()),
         (Verdict::Relay, 0),
-        "without waiting"
+        "a goodbye is not throttled"
     );
 }
 
-/// Found by reading: everybody passed on whatever a device said, however fast, until slower ones could not keep up.
+/// Regression: every peer forwarded a device's presence at any rate, until slower peers could not keep up.
 #[test]
-fn who_speaks_too_fast_is_heard_and_not_passed_on() {
+fn presence_above_the_rate_limit_is_shown_but_not_forwarded() {
     let mut bo = alone(2);
     let mut passed_on = |every: u64| {
         let mut ada = alone(1);
         let beats = (1..=1000).map(|n| {
-            // Its clock runs as it likes.
+            // The sender controls its own clock.
             let frame = say(&mut ada, at(every * 10_000_000 + n * 50), Some("here"));
             hear(&mut bo, at(every * 1_000_000 + n * every), &frame).0
         });
@@ -161,13 +161,13 @@ fn all_others_answer_a_newcomer_soon() {
     hear(&mut bo, at(5600), &answer[0]);
     assert_eq!(shown(&bo, at(5600)), [b"a"]);
     assert_eq!(turn(&mut ada, at(8000)), (Vec::new(), true));
-    // A new link is given a moment.
+    // The announcement on a new link is delayed briefly.
     ada.handle(at(9000), Input::Connected { session: SessionId(1), role: Role::Responder });
     assert_eq!(ada.poll_timeout(), Some(10_200));
 }
 
 #[test]
-fn nothing_is_shown_that_its_device_did_not_say_in_this_space() {
+fn forged_foreign_or_excessive_presence_is_not_shown() {
     let mut ada = alone(1);
     let frame = say(&mut ada, at(1), Some("here"));
     let mut bo = alone(2);
@@ -182,7 +182,7 @@ fn nothing_is_shown_that_its_device_did_not_say_in_this_space() {
         Engine::open(elsewhere, Box::new(Ed25519::from_seed([3; 32])), MemoryStore::new(), [3; 32]).unwrap();
     begin(&mut other);
     assert_eq!(hear(&mut other, at(1), &frame).0, Verdict::Reject);
-    // Not too much, not too long, and not too many.
+    // Limits on the size, the time to live and the number of devices.
     assert!(!ada.set_presence(at(2), Some(&[0; PRESENCE_BYTES + 1]), 900));
     assert!(ada.set_presence(at(100), Some(&[0; PRESENCE_BYTES]), u32::MAX));
     let (frames, _) = turn(&mut ada, at(100));
@@ -205,7 +205,7 @@ fn nothing_is_shown_that_its_device_did_not_say_in_this_space() {
 }
 
 #[test]
-fn sightings_are_told_apart_and_last_until_the_silence_is_suspicious() {
+fn sightings_are_separate_and_last_until_the_sender_is_suspect() {
     let (mut ada, mut bo) = (alone(1), alone(2));
     assert!(ada.set_sightings(at(0), Some(b"cy"), 900));
     let mut frame = Vec::new();
@@ -216,12 +216,12 @@ fn sightings_are_told_apart_and_last_until_the_silence_is_suspicious() {
     }
     let seen = |bo: &Engine<MemoryStore>, ms| bo.sightings(at(ms)).into_iter().map(|here| here.value).next();
     assert_eq!((seen(&bo, 60_000), shown(&bo, at(60_000)).len()), (Some(b"cy".to_vec()), 0));
-    // Two beats may be lost on any link, and ten never are on one that has lost none.
+    // Two lost beats are tolerated on any link. Ten are suspicious on a link without losses.
     assert!(seen(&bo, 60_900).is_some() && seen(&bo, 63_000).is_none());
-    let due = bo.poll_timeout().expect("it will be suspected");
+    let due = bo.poll_timeout().expect("a deadline for the suspicion");
     assert_eq!(turn(&mut bo, at(due)), (Vec::new(), true));
 
-    // What was signed as the one is not the other.
+    // A frame signed as a sighting is not valid as presence.
     frame[0] = 2;
     assert_eq!(hear(&mut alone(3), at(0), &frame).0, Verdict::Reject);
 }

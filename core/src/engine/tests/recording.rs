@@ -1,4 +1,4 @@
-//! Recordings lead where the engine stands, wherever they begin.
+//! Tests that replaying a recording from any start reaches the engine's state.
 
 use alloc::vec;
 
@@ -10,7 +10,7 @@ fn replayed(recording: &Recording) -> Result<usize, Divergence> {
     replay(recording, &mut |_, _| changes += 1).map(|()| changes)
 }
 
-/// Two that write over each other, with a log of so many bytes.
+/// Two engines with logs of `log_bytes` that overwrite each other's rows.
 fn busy(log_bytes: u64) -> Pair {
     let mut pair = apart(log_bytes);
     for round in 0..20 {
@@ -28,7 +28,7 @@ fn busy(log_bytes: u64) -> Pair {
 }
 
 #[test]
-fn what_is_recorded_leads_where_the_engine_stands() {
+fn a_replay_reaches_the_state_of_the_engine() {
     for log_bytes in [1 << 20, 1000, 0] {
         let mut pair = busy(log_bytes);
         for engine in &mut pair.engines {
@@ -36,7 +36,7 @@ fn what_is_recorded_leads_where_the_engine_stands() {
             assert_eq!(replayed(&recording), Ok(recording.changes.len()), "{log_bytes}");
             assert_eq!(recording.changes.is_empty(), log_bytes == 0);
             let mut cut = engine.moment().unwrap().record(3, &|_| false).unwrap().0;
-            assert_eq!(replayed(&cut), Ok(cut.changes.len()), "the newest alone");
+            assert_eq!(replayed(&cut), Ok(cut.changes.len()), "only the newest changes");
             cut.vector[0] += 1;
             assert!(replayed(&cut).unwrap_err().what.contains("stands at"));
         }
@@ -44,9 +44,9 @@ fn what_is_recorded_leads_where_the_engine_stands() {
 }
 
 #[test]
-fn a_change_that_was_taken_in_too_early_is_named() {
+fn a_replay_names_a_change_that_was_applied_too_early() {
     let mut recording = busy(1 << 20).engines[0].recording().unwrap();
-    // As if the rule against gaps were left out.
+    // Simulate a violation of the rule against gaps.
     let late = recording.changes.iter().position(|change| change.seq > 3 && change.by == 0).unwrap();
     let change = recording.changes.remove(late);
     recording.changes.insert(0, change);
@@ -54,7 +54,7 @@ fn a_change_that_was_taken_in_too_early_is_named() {
 }
 
 #[test]
-fn nothing_of_what_was_written_is_in_it() {
+fn a_recording_contains_no_user_data() {
     let mut pair = apart(1 << 20);
     let recording = pair.engines[0].recording().unwrap();
     assert_eq!((recording.vector, recording.rows), (vec![5], vec![200; 5]));

@@ -1,4 +1,4 @@
-//! What reads see: a transaction over what gathers, over what is on its way to the disk, over the store.
+//! Tests that reads see all layers: the transaction, the pending changes, the commit in flight and the store.
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use core::ops::ControlFlow;
@@ -10,14 +10,14 @@ use super::*;
 use crate::id::Dot;
 use crate::row::RowKey;
 
-/// What happens to an engine.
+/// An action on an engine.
 #[derive(Clone, Debug)]
 enum Act {
     Put(u8),
     Remove(u8),
-    /// What has gathered leaves for the disk, unless something is on its way.
+    /// Starts a commit of the pending changes, unless one is in flight.
     Leave,
-    /// What is on its way is durable.
+    /// Finishes the commit in flight.
     Arrive,
 }
 
@@ -41,7 +41,7 @@ fn row(row: u8) -> RowKey {
     object("t").row(&[row]).unwrap()
 }
 
-/// An engine, the commit on its way, and what is there.
+/// An engine, its commit in flight, and a model of its rows.
 struct Layers {
     engine: Engine<MemoryStore>,
     leaving: Option<Commit>,
@@ -91,7 +91,7 @@ impl Layers {
     }
 }
 
-/// At most five rows from a bound on, and five below it; and those from each end.
+/// Up to five rows from each of four scans: both directions from a bound, and from each end.
 fn seen<R: ReadRows>(rows: &R, bound: u8) -> Option<[Vec<(u8, u8)>; 4]> {
     let read = |from: Option<&[u8]>, back: bool| {
         let (object, mut out) = (object("t"), Vec::new());
@@ -147,7 +147,7 @@ properties! {
         committed && within.unwrap().0
     }
 
-    /// Whatever else a transaction does, and whether it comes before or after a commit.
+    /// Fresh dots are unique, regardless of the other writes of a transaction and of commits.
     fn a_name_is_given_once(acts: Vec<(Act, u8, u8)>) -> bool {
         let (mut layers, mut given) = (Layers::new(), BTreeSet::<Dot>::new());
         acts.into_iter().all(|(act, names, kept)| {
@@ -160,7 +160,7 @@ properties! {
                 }
                 Ok(names)
             });
-            // One that wrote nothing has named nothing.
+            // A transaction that wrote nothing does not use up its dots.
             let (names, dot) = names.unwrap();
             dot.is_none() || names.into_iter().all(|name| given.insert(name))
         })
@@ -168,7 +168,7 @@ properties! {
 }
 
 #[test]
-fn a_transaction_writes_when_its_entries_say() {
+fn the_time_of_a_transaction_is_that_of_its_entries() {
     let mut layers = Layers::new();
     for (wall, act) in [(5_000, Act::Leave), (4_000, Act::Arrive), (9_000, Act::Leave)] {
         let now = Now { wall_ms: NOW.wall_ms + wall, ..NOW };

@@ -1,4 +1,4 @@
-//! Signatures on their way from log to log.
+//! Tests of signatures on deltas that pass from log to log.
 
 use alloc::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use super::*;
 use crate::id::Signature;
 use crate::sync::deltas::{Linker, Tails};
 
-/// What B makes of five deltas of A of which the log of A has these signed.
+/// Five deltas of A as B receives them, with signatures only at the indices in `signed`.
 fn received(pair: &Pair, signed: &[usize]) -> VecDeque<Received> {
     let mut records = records(&pair.engines[0], 0);
     assert_eq!(records.len(), 5);
@@ -21,9 +21,9 @@ fn received(pair: &Pair, signed: &[usize]) -> VecDeque<Received> {
     linker.unpack(&frame).ok().unwrap().into()
 }
 
-/// A frame that did not end at a signature brought none.
+/// Regression: if the last delta of a frame was unsigned, the frame carried no signature at all.
 #[test]
-fn what_is_signed_does_not_wait_for_what_comes_behind_it() {
+fn signed_deltas_do_not_wait_for_later_unsigned_ones() {
     for (signed, applied) in [(&[2][..], 3), (&[0, 3], 4), (&[1, 4], 5), (&[], 0)] {
         let mut pair = apart(1 << 20);
         let mut queue = received(&pair, signed);
@@ -32,9 +32,9 @@ fn what_is_signed_does_not_wait_for_what_comes_behind_it() {
     }
 }
 
-/// It went into the log as it came, and whoever passed it on was taken for a liar.
+/// Regression: an unverified signature was stored in the log, and the peer that forwarded it was treated as misbehaving.
 #[test]
-fn a_signature_that_nobody_checked_is_not_kept() {
+fn an_unverified_signature_is_not_stored() {
     let mut pair = apart(1 << 20);
     let mut queue = received(&pair, &[4]);
     queue[1].signature = Some(Signature([7; 64]));
@@ -45,8 +45,8 @@ fn a_signature_that_nobody_checked_is_not_kept() {
     assert_eq!(kept.collect::<Vec<_>>(), [false, false, false, false, true]);
 }
 
-/// A log larger than what a session holds, passed on in other frames than it came in: no signature was at the end of one, and whoever
-/// passed it on was cut off for that.
+/// Regression: a relay split a log that exceeded the session buffer into different frames than it had received. No frame ended at a
+/// signature, so the relay was disconnected.
 #[test]
 fn a_large_log_passes_through_a_relay() {
     let open = |device| {

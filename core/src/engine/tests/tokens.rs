@@ -1,4 +1,4 @@
-//! Tokens: what was seen, and what came first.
+//! Tests of tokens: whether they were seen, and their causal order.
 
 use super::*;
 use crate::clock::{Causality, Token};
@@ -19,11 +19,11 @@ fn meet(pair: &mut Pair, session: u64) {
 }
 
 #[test]
-fn a_token_is_seen_by_who_holds_its_dots_and_a_write_has_all_that_its_writer_saw() {
+fn a_token_is_seen_with_its_dots_and_covers_its_past() {
     let mut pair = pair();
     assert!(pair.engines[1].token().is_empty());
     write(&mut pair.engines[0], 1, "a");
-    // Before it is durable, too.
+    // The token is available before the write is durable.
     let [first, nothing] = tokens(&pair);
     assert_eq!(first.dots().count(), 1);
     assert!(pair.engines[0].has_seen(&first) && !pair.engines[1].has_seen(&first));
@@ -38,13 +38,13 @@ fn a_token_is_seen_by_who_holds_its_dots_and_a_write_has_all_that_its_writer_saw
     assert!(pair.engines[1].has_seen(&first) && pair.engines[1].has_seen(&both));
     write(&mut pair.engines[1], 3, "c");
     let [_, last] = tokens(&pair);
-    assert_eq!(last.dots().count(), 1, "a write has all of it in its past");
+    assert_eq!(last.dots().count(), 1, "a write depends on the whole frontier");
     meet(&mut pair, 2);
     assert!(pair.engines[0].has_seen(&last));
 }
 
 #[test]
-fn tokens_compare_by_what_came_before_and_never_by_clocks() {
+fn tokens_compare_by_causality_and_not_by_clocks() {
     let mut pair = pair();
     // The clock of the first is years ahead.
     let ahead = Now { wall_ms: NOW.wall_ms + (1 << 40), ..NOW };
@@ -70,7 +70,7 @@ fn tokens_compare_by_what_came_before_and_never_by_clocks() {
     assert_eq!(compare(&mut pair, 1, &early, &answer), Some(Causality::Before));
     assert_eq!(compare(&mut pair, 1, &nothing, &answer), Some(Causality::Before));
     assert_eq!(compare(&mut pair, 0, &early, &apart), Some(Causality::Before));
-    // Each knows one of the two only: the other may have seen it or not.
+    // Each engine has only one of the two writes, so it cannot order them.
     assert_eq!(compare(&mut pair, 1, &answer, &apart), None);
     assert_eq!(compare(&mut pair, 0, &answer, &apart), None);
     meet(&mut pair, 2);
@@ -83,8 +83,8 @@ fn tokens_compare_by_what_came_before_and_never_by_clocks() {
 }
 
 #[test]
-fn what_the_log_has_dropped_is_not_made_up() {
-    // No log: what lies between two replicas is not known, and what one of them did by itself is.
+fn the_order_of_tokens_beyond_the_log_is_unknown() {
+    // Without a log, the order between replicas is unknown. The order within one replica is still known.
     let mut pair = Pair::new([engine(1, 1, 0, MemoryStore::new()), engine(2, 2, 0, MemoryStore::new())]);
     write(&mut pair.engines[0], 1, "a");
     let [first, _] = tokens(&pair);
@@ -98,12 +98,12 @@ fn what_the_log_has_dropped_is_not_made_up() {
         assert_eq!(pair.engines[number].compare(&first, &second), Ok(None), "{number}");
     }
     assert_eq!(pair.engines[0].compare(&first, &third), Ok(Some(Causality::Before)));
-    // Who has seen one of two and not the other knows at least that the other is not part of it.
+    // An engine that has seen only one of two tokens knows that the other is not in its past.
     assert_eq!(pair.engines[1].compare(&first, &third), Ok(Some(Causality::Before)));
 }
 
 #[test]
-fn the_past_of_a_token_is_what_its_writer_had_seen_and_is_not_told_where_the_log_has_ended() {
+fn the_version_at_a_token_is_its_causal_past_if_the_log_has_it() {
     let mut pair = pair();
     write(&mut pair.engines[0], 1, "a");
     meet(&mut pair, 1);
@@ -116,7 +116,7 @@ fn the_past_of_a_token_is_what_its_writer_had_seen_and_is_not_told_where_the_log
     write(&mut pair.engines[0], 4, "later");
     let ([now, _], all) = (tokens(&pair), pair.engines[0].version_vector());
     assert_ne!(past, all);
-    assert_eq!(pair.engines[0].version_at(&answer), Ok(Some(past)), "nothing that lies beside it");
+    assert_eq!(pair.engines[0].version_at(&answer), Ok(Some(past)), "concurrent writes are excluded");
     assert_eq!(pair.engines[0].version_at(&now), Ok(Some(all)));
     assert_eq!(pair.engines[0].version_at(&Token::default()), Ok(Some(crate::VersionVector::new())));
 
@@ -126,5 +126,9 @@ fn the_past_of_a_token_is_what_its_writer_had_seen_and_is_not_told_where_the_log
     let [first, _] = tokens(&forgetful);
     write(&mut forgetful.engines[0], 2, "b");
     forgetful.save();
-    assert_eq!(forgetful.engines[0].version_at(&first), Ok(None), "no log tells what was there before");
+    assert_eq!(
+        forgetful.engines[0].version_at(&first),
+        Ok(None),
+        "without a log, the earlier version is unknown"
+    );
 }

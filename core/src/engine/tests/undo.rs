@@ -1,5 +1,4 @@
-//! Own transactions taken back and done again: alone, against others, and when the store fails, moves, or is written under
-//! two hands.
+//! Tests of undo and redo: alone, with concurrent writers, and with a store that fails, moves or is cloned.
 
 mod laws;
 mod types;
@@ -23,14 +22,14 @@ fn redo(engine: &mut Engine<MemoryStore>) -> Option<[u64; 3]> {
     engine.redo(NOW).unwrap().0.map(|undone| [undone.rows, undone.left, undone.fixed])
 }
 
-/// One engine that keeps what it does.
+/// Two engines that have not synced. The first keeps an undo history.
 fn alone() -> Pair {
     let mut pair = Pair::new([1, 2].map(|device| engine(device, device, 1 << 20, MemoryStore::new())));
     pair.engines[0].keep_undo(100).unwrap();
     pair
 }
 
-/// Two that have met; the first one keeps what it does.
+/// Two synced engines. The first keeps an undo history.
 fn met() -> Pair {
     let mut pair = alone();
     write(&mut pair.engines[0], 0, "old");
@@ -55,7 +54,7 @@ fn count(engine: &Engine<MemoryStore>) -> i64 {
 }
 
 #[test]
-fn nothing_is_kept_unless_it_is_asked_for() {
+fn undo_history_is_kept_only_on_request() {
     let mut pair = alone();
     assert_eq!(pair.engines[1].undo_limit(), 0);
     write(&mut pair.engines[1], 1, "a");
@@ -81,7 +80,7 @@ fn nothing_is_kept_unless_it_is_asked_for() {
 }
 
 #[test]
-fn a_new_transaction_makes_an_end_of_what_could_be_done_again() {
+fn a_new_transaction_clears_the_redo_steps() {
     let mut pair = alone();
     for value in ["a", "b", "c"] {
         write(&mut pair.engines[0], 1, value);
@@ -95,13 +94,13 @@ fn a_new_transaction_makes_an_end_of_what_could_be_done_again() {
     write(&mut pair.engines[0], 2, "new");
     assert_eq!((redo(&mut pair.engines[0]), pair.engines[0].undo_depth()), (None, (2, 0)));
     assert_eq!(undo(&mut pair.engines[0]), Some([1, 0, 0]));
-    // What stands there was written by an undo, and stands for what the first one wrote.
+    // An undo wrote the current entry, which stands in for the entry of the first transaction.
     assert_eq!(undo(&mut pair.engines[0]), Some([1, 0, 0]));
     assert!(values(&pair.engines[0], 1).is_empty() && undo(&mut pair.engines[0]).is_none());
 }
 
 #[test]
-fn the_oldest_go_first_and_one_too_large_empties_the_line() {
+fn old_steps_are_dropped_and_an_oversized_step_clears_the_history() {
     let mut pair = alone();
     pair.engines[0].keep_undo(2).unwrap();
     for (row, value) in [(1, "a"), (2, "b"), (3, "c")] {
@@ -111,7 +110,7 @@ fn the_oldest_go_first_and_one_too_large_empties_the_line() {
     assert_eq!(pair.engines[0].undo_depth(), (2, 0));
     (0..2).for_each(|_| assert_eq!(undo(&mut pair.engines[0]), Some([1, 0, 0])));
     assert_eq!((undo(&mut pair.engines[0]), values(&pair.engines[0], 1)), (None, alloc::vec![b"a".to_vec()]));
-    // By bytes: each of these replaces a quarter of what there is room for.
+    // The byte limit: each of these writes replaces a quarter of it.
     pair.engines[0].keep_undo(100).unwrap();
     let large = "x".repeat(UNDO_BYTES / 4);
     (0..9).for_each(|_| write(&mut pair.engines[0], 1, &large));
@@ -126,9 +125,9 @@ fn the_oldest_go_first_and_one_too_large_empties_the_line() {
     assert_eq!(pair.engines[0].undo_depth(), (1, 0));
 }
 
-/// The undo of a clear was refused as too large each time, and all that was before it could not be taken back either.
+/// Regression: the undo of a large clear always failed as too large, and blocked all earlier undo steps.
 #[test]
-fn what_cleared_more_rows_than_a_transaction_writes_is_not_kept() {
+fn a_clear_too_large_to_undo_is_not_recorded() {
     let mut pair = alone();
     let set = OrSetView::at("s").unwrap();
     let most = i64::try_from(DELTA_PUTS).unwrap();
@@ -147,9 +146,9 @@ fn what_cleared_more_rows_than_a_transaction_writes_is_not_kept() {
     assert_eq!(undo(&mut pair.engines[0]), Some([1, 0, 0]));
 }
 
-/// What was done again must fit in one transaction too: what does not cannot be done again, and all else goes on.
+/// A redo must also fit into one transaction. If it does not, only that redo is unavailable.
 #[test]
-fn what_cannot_be_kept_the_other_way_is_taken_back_all_the_same() {
+fn a_large_transaction_is_undone_and_redone() {
     let mut pair = alone();
     let object = Object::new(Kind(200), "t").unwrap();
     write(&mut pair.engines[0], 9, "first");
@@ -165,9 +164,9 @@ fn what_cannot_be_kept_the_other_way_is_taken_back_all_the_same() {
     assert_eq!(values(&pair.engines[0], 3), [large.as_bytes()]);
 }
 
-/// Taking back a large value keeps it for the redo. Who goes on undoing needs what is still to be undone.
+/// Undoing a large value stores it for the redo. At the byte limit, redo steps are dropped before undo steps.
 #[test]
-fn what_was_undone_first_makes_room_for_what_is_still_to_be_undone() {
+fn redo_steps_are_dropped_before_undo_steps() {
     let mut pair = alone();
     let large = "x".repeat(UNDO_BYTES / 4);
     (0..6).for_each(|row| write(&mut pair.engines[0], row, &large));
@@ -180,7 +179,7 @@ fn what_was_undone_first_makes_room_for_what_is_still_to_be_undone() {
 }
 
 #[test]
-fn what_somebody_else_has_written_since_is_left_alone() {
+fn undo_leaves_later_writes_of_others_alone() {
     let mut pair = met();
     write(&mut pair.engines[0], 1, "mine");
     write(&mut pair.engines[0], 2, "mine");
@@ -188,15 +187,15 @@ fn what_somebody_else_has_written_since_is_left_alone() {
     write(&mut pair.engines[1], 1, "theirs");
     pair.meet(3, |_, _| {});
     assert_eq!(undo(&mut pair.engines[0]), Some([1, 0, 0]));
-    assert_eq!(undo(&mut pair.engines[0]), Some([0, 1, 0]), "nothing to do, and done with");
+    assert_eq!(undo(&mut pair.engines[0]), Some([0, 1, 0]), "the step is used up without a change");
     assert_eq!(values(&pair.engines[0], 1), [b"theirs"]);
     assert_eq!((redo(&mut pair.engines[0]), redo(&mut pair.engines[0])), (Some([0, 0, 0]), Some([1, 0, 0])));
-    // What comes in beside it, unseen, is somebody's too.
+    // A concurrent entry also counts as another replica's write.
     write(&mut pair.engines[0], 3, "mine");
     write(&mut pair.engines[1], 3, "theirs");
     pair.meet(4, |_, _| {});
     assert_eq!((undo(&mut pair.engines[0]), values(&pair.engines[0], 3).len()), (Some([0, 1, 0]), 2));
-    // The same value written by somebody else is not what was written here.
+    // An equal value from another replica is still a different write.
     write(&mut pair.engines[0], 4, "same");
     pair.meet(5, |_, _| {});
     write(&mut pair.engines[1], 4, "same");
@@ -204,7 +203,7 @@ fn what_somebody_else_has_written_since_is_left_alone() {
     write(&mut pair.engines[0], 4, "later");
     assert_eq!((undo(&mut pair.engines[0]), undo(&mut pair.engines[0])), (Some([1, 0, 0]), Some([0, 1, 0])));
     assert_eq!(values(&pair.engines[0], 4), [b"same"]);
-    // What was removed comes back only where nothing took its place.
+    // A removed row is restored only if it was not written again.
     let rows = Object::new(Kind(200), "t").unwrap();
     act(&mut pair.engines[0], |tx| (1..5).try_for_each(|row| tx.remove(rows.row(&[row]).unwrap())));
     pair.meet(7, |_, _| {});
@@ -220,7 +219,7 @@ fn what_somebody_else_has_written_since_is_left_alone() {
 }
 
 #[test]
-fn an_undo_that_others_have_not_seen_is_a_write_like_any_other() {
+fn an_undo_merges_like_any_concurrent_write() {
     let mut pair = met();
     let (map, set) = (LwwMapView::at("m").unwrap(), OrSetView::at("s").unwrap());
     act(&mut pair.engines[0], |tx| map.put(tx, 1, "old"));
@@ -236,9 +235,9 @@ fn an_undo_that_others_have_not_seen_is_a_write_like_any_other() {
     assert_eq!(map.conflicts(&rows, 1).unwrap().len(), 1);
 }
 
-/// The commit of two transactions and of an undo fails: the line is what it was before, and so are the rows.
+/// A commit with two transactions and their undos fails. The history and the rows return to their earlier state.
 #[test]
-fn what_is_lost_cannot_be_taken_back() {
+fn a_failed_commit_rolls_back_the_undo_history() {
     let mut pair = alone();
     write(&mut pair.engines[0], 1, "saved");
     write(&mut pair.engines[0], 1, "saved too");
@@ -261,9 +260,9 @@ fn what_is_lost_cannot_be_taken_back() {
     assert_eq!((pair.engines[0].undo_depth(), pair.engines[0].undo_limit()), ((1, 1), 50));
 }
 
-/// Two copies of a store write, and neither has told it: both go on under new ids, and each takes back its own.
+/// Two copies of a store have unpublished writes. Both continue under new ids, and each undoes only its own writes.
 #[test]
-fn what_was_renamed_is_taken_back_under_its_new_name() {
+fn renamed_transactions_are_undone_under_the_new_id() {
     let mut pair = alone();
     write(&mut pair.engines[0], 1, "both");
     act(&mut pair.engines[0], |tx| counter().add(tx, 10));
@@ -282,7 +281,7 @@ fn what_was_renamed_is_taken_back_under_its_new_name() {
     assert_eq!(pair.engines.each_ref().map(|engine| engine.stats().renames), [1, 1]);
     pair.check_same();
     assert_eq!(count(&pair.engines[0]), 13);
-    assert_eq!(pair.engines.each_ref().map(Engine::undo_depth), [(2, 1); 2], "not what both had");
+    assert_eq!(pair.engines.each_ref().map(Engine::undo_depth), [(2, 1); 2], "the shared steps are dropped");
     assert_eq!(redo(&mut pair.engines[0]), Some([1, 0, 0]));
     assert_eq!(count(&pair.engines[0]), 23);
     (0..2).for_each(|_| assert_eq!(undo(&mut pair.engines[0]), Some([1, 0, 0])));
@@ -295,7 +294,7 @@ fn what_was_renamed_is_taken_back_under_its_new_name() {
 }
 
 #[test]
-fn a_row_that_was_renamed_is_still_what_was_written() {
+fn a_renamed_row_can_still_be_undone() {
     let mut pair = alone();
     write(&mut pair.engines[0], 1, "both");
     pair.save();
@@ -316,9 +315,9 @@ fn a_row_that_was_renamed_is_still_what_was_written() {
     );
 }
 
-/// A store that wakes up elsewhere is a copy: what its original may take back is not taken back here.
+/// A store with a different lineage is a copy. It must not undo the transactions of its original.
 #[test]
-fn a_copied_store_takes_back_only_what_it_wrote_itself() {
+fn a_copied_store_undoes_only_its_own_writes() {
     let mut pair = alone();
     act(&mut pair.engines[0], |tx| counter().add(tx, 10));
     pair.save();
@@ -335,9 +334,9 @@ fn a_copied_store_takes_back_only_what_it_wrote_itself() {
     assert_eq!(count(&pair.engines[1]), 0);
 }
 
-/// A counter went below zero: what was added was taken back from those who had begun anew.
+/// Regression: an undo subtracted an amount that another replica had already cleared, and the counter fell below zero.
 #[test]
-fn what_somebody_has_cleared_is_not_taken_back_once_more() {
+fn a_cleared_amount_is_not_subtracted_again() {
     let mut pair = met();
     act(&mut pair.engines[0], |tx| counter().add(tx, 5));
     pair.save();
@@ -348,9 +347,9 @@ fn what_somebody_has_cleared_is_not_taken_back_once_more() {
     assert_eq!((undo(&mut pair.engines[0]), count(&pair.engines[0])), (Some([0, 1, 0]), 0));
 }
 
-/// They came back with the commit that forgot them, and a counter was turned back twice.
+/// Regression: the original's undo steps returned when the commit that dropped them failed, and a counter was undone twice.
 #[test]
-fn what_a_copied_store_may_not_take_back_stays_forgotten_when_its_first_commit_fails() {
+fn a_failed_first_commit_of_a_copy_restores_no_undo_steps() {
     let mut pair = alone();
     act(&mut pair.engines[0], |tx| counter().add(tx, 10));
     pair.save();
@@ -364,12 +363,12 @@ fn what_a_copied_store_may_not_take_back_stays_forgotten_when_its_first_commit_f
     assert_eq!((undo(&mut copy), count(&copy)), (None, 10));
 }
 
-/// A bulk is on its way to the disk: what is written and taken back meanwhile is on top of it afterwards.
+/// Writes and undos made while the commit of a bulk sync is in flight apply on top of it.
 #[test]
-fn what_was_taken_back_while_a_bulk_arrived_can_be_done_again() {
+fn an_undo_during_a_bulk_commit_can_be_redone() {
     let (mut pair, commit) = merging::merging();
     pair.engines[1].keep_undo(9).unwrap();
-    write(&mut pair.engines[1], 8, "b, meanwhile");
+    write(&mut pair.engines[1], 8, "b, during");
     write(&mut pair.engines[1], 9, "b, too");
     assert_eq!(undo(&mut pair.engines[1]), Some([1, 0, 0]));
     pair.drain(1);
@@ -391,7 +390,7 @@ fn what_was_taken_back_while_a_bulk_arrived_can_be_done_again() {
 }
 
 #[test]
-fn a_record_that_does_not_read_back_is_passed_over() {
+fn a_damaged_undo_record_is_skipped() {
     let mut pair = alone();
     (0..3).for_each(|row| write(&mut pair.engines[0], row, "a"));
     pair.save();

@@ -1,4 +1,4 @@
-//! What a commit holds, and what nobody else has yet.
+//! Tests of the changes in a commit, and of local changes that peers lack.
 
 use super::*;
 use crate::state::arrived;
@@ -15,7 +15,7 @@ fn the_oldest_change_that_others_lack_is_found_in_the_log() {
         pair.save();
         known.push(pair.engines[0].version_vector());
     }
-    // What somebody else wrote waits for somebody else.
+    // Writes of other replicas do not count as pending here.
     write(&mut pair.engines[1], 1, "b");
     pair.meet(1, |_, _| {});
     let since = known.iter().map(|known| pair.engines[0].own_beyond_since(known).unwrap());
@@ -24,7 +24,7 @@ fn the_oldest_change_that_others_lack_is_found_in_the_log() {
 }
 
 #[test]
-fn a_commit_names_the_changes_in_it_as_they_are_named_everywhere() {
+fn a_commit_lists_its_changes_by_their_dots() {
     let mut engine = engine(1, 1, 1 << 20, MemoryStore::new());
     // Both wait for one commit, so they are one delta.
     write(&mut engine, 1, "a");

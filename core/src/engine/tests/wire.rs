@@ -1,4 +1,4 @@
-//! What a frame of deltas leaves out comes back byte for byte, or is asked for.
+//! Tests that the receiver of a frame of deltas restores the omitted parts exactly, or requests them.
 
 use alloc::collections::BTreeMap;
 use core::ops::ControlFlow;
@@ -20,7 +20,7 @@ fn row(number: u8) -> RowKey {
     Object::new(Kind(200), "t").unwrap().row(&[number]).unwrap()
 }
 
-/// A transaction on up to three of a few rows, made durable or left to gather with the next.
+/// A transaction on up to three of a few rows. It is either persisted, or left to share a commit with the next.
 fn act(pair: &mut Pair, number: usize, act: u8) {
     let payload = |by: u8| Payload::new(alloc::vec![by, act, act]).unwrap();
     let _ = pair.engines[number].write(NOW, |tx| -> Result<(), WriteError> {
@@ -50,7 +50,7 @@ pub(super) fn records(engine: &Engine<MemoryStore>, from: u64) -> Vec<LogRecord>
 
 pub(super) const KEY: Key = Key([9; 8]);
 
-/// Those as a frame for another engine, there and back. It may look rows up, or not.
+/// Packs records into a frame for engine 1, and checks its round trip. `may_name` allows identifying rows by dots.
 pub(super) fn packed(pair: &Pair, records: &[LogRecord], may_name: bool) -> Deltas {
     let (space, peer) = (&pair.engines[0].space, pair.engines[1].version_vector());
     let seen = |row: &[u8]| space.dot_seen(row, &peer);
@@ -69,7 +69,7 @@ pub(super) fn packed(pair: &Pair, records: &[LogRecord], may_name: bool) -> Delt
     deltas
 }
 
-/// The canonical bytes that another engine makes of a frame, and how many rows were named.
+/// The canonical deltas that engine 1 unpacks from a frame, and the number of rows identified by dots.
 fn unpacked(pair: &Pair, frame: &Deltas, may_name: bool) -> Result<(Vec<Vec<u8>>, usize), Unlinked> {
     let space = &pair.engines[1].space;
     let names: BTreeMap<_, ReplicaId> = space.heads.iter().map(|(id, _)| (KEY.replica(id), *id)).collect();
@@ -83,8 +83,8 @@ fn unpacked(pair: &Pair, frame: &Deltas, may_name: bool) -> Result<(Vec<Vec<u8>>
 
 properties! {
     sample = 30;
-    /// Two write by turns and meet; then the first goes on, and the other may too.
-    fn a_stretch_of_a_log_comes_back_byte_for_byte(before: Vec<u8>, after: Vec<u8>, theirs: Vec<u8>) -> bool {
+    /// Two engines write in turns and sync. Then the first writes more, and possibly the second too.
+    fn a_range_of_the_log_round_trips_exactly(before: Vec<u8>, after: Vec<u8>, theirs: Vec<u8>) -> bool {
         let mut pair = apart(1 << 20);
         for (turn, step) in before.into_iter().enumerate() {
             act(&mut pair, turn % 2, step);
@@ -103,7 +103,7 @@ properties! {
         let canonical: Vec<Vec<u8>> = records.iter().map(|record| record.delta.encode()).collect();
         let replaced = &pair.engines[0].space.replaced;
         let named = packed(&pair, &records, true);
-        // Everything that either wrote is at the end of its log: nothing has to be asked for.
+        // All writes are still in the logs, so no key has to be requested.
         let (bytes, count) = unpacked(&pair, &named, true).ok().unwrap();
         let replaces = |record: &LogRecord| record.delta.put_rows().filter(|(dot, _)| replaced.by(dot).is_some()).count();
         let known: usize = records.iter().map(replaces).sum();
@@ -115,9 +115,9 @@ properties! {
     }
 }
 
-/// Two hellos, what each lacks, and two proofs with what they acknowledge.
+/// Two hellos, two frames of deltas, and two proofs that also acknowledge.
 #[test]
-fn two_that_changed_little_say_six_messages() {
+fn a_small_two_way_sync_takes_six_messages() {
     let mut pair = apart(1 << 20);
     pair.meet(1, |_, _| {});
     let mut said = 0;
@@ -135,7 +135,7 @@ fn two_that_changed_little_say_six_messages() {
     assert_eq!(known[0], known[1]);
 }
 
-/// Both sides replace the row that has been there for longer than either log reaches back.
+/// Both sides overwrite a row whose entry is older than either log.
 fn one_old_row_written_on_both_sides() -> Pair {
     // Such a log holds two or three of these deltas.
     let mut pair = apart(300);
@@ -166,7 +166,7 @@ fn a_row_that_is_not_known_any_more_is_asked_for_once() {
     pair.check_same();
 }
 
-/// Every removed row counted like one that is written.
+/// Regression: each removed row counted against the limit for written rows.
 #[test]
 fn a_large_set_is_cleared_in_one_transaction_of_a_few_bytes() {
     let (mut pair, set) = (apart(1 << 20), OrSetView::at("s").unwrap());
@@ -189,10 +189,9 @@ fn a_large_set_is_cleared_in_one_transaction_of_a_few_bytes() {
     assert_eq!(clear(&mut pair).unwrap_err(), WriteError::TooLarge);
 }
 
-/// Found by reading: what came behind a frame that was let go of was applied without what it rests on, where a delta names its past by
-/// a sum.
+/// Regression: after a dropped frame, a delta that listed its dependencies as a digest was applied without them.
 #[test]
-fn what_comes_behind_a_gap_waits_for_its_past() {
+fn deltas_after_a_gap_wait_for_their_dependencies() {
     let (count, large) = (20, "x".repeat(200_000));
     let mut all = engine(200, 200, 1 << 24, MemoryStore::new());
     for device in 1..=count {
@@ -219,14 +218,17 @@ fn what_comes_behind_a_gap_waits_for_its_past() {
         pair.engines[to].handle(NOW, Input::Received { session: SessionId(1), frame: frame::seal(&message) });
         pair.drain(to);
         let seen = (1..=count).filter(|row| !values(&pair.engines[1], *row).is_empty()).count();
-        assert!(seen == usize::from(count) || values(&pair.engines[1], 0).is_empty(), "{seen} of its past");
+        assert!(
+            seen == usize::from(count) || values(&pair.engines[1], 0).is_empty(),
+            "only {seen} dependencies are present"
+        );
     }
     assert_eq!(lost, 1);
     pair.check_same();
     assert_eq!(values(&pair.engines[1], 0), [b"rests on all"]);
 }
 
-/// A peer that goes on naming rows is not looked up to, and not listened to: its frames are let go of.
+/// If a peer keeps identifying rows by dots after a request for keys, its frames are dropped without lookups.
 #[test]
 fn a_peer_that_does_not_give_keys_costs_no_more() {
     let mut pair = one_old_row_written_on_both_sides();
@@ -235,11 +237,11 @@ fn a_peer_that_does_not_give_keys_costs_no_more() {
     pair.carry(3, |to, message| {
         if (to, &*message) == (0, &Message::Keys) {
             asked += 1;
-            // Lost on its way, as if: a peer that does not listen.
+            // Replace the request, to simulate a peer that ignores it.
             *message = Message::BulkAbort(77);
         }
     });
-    assert_eq!(asked, 1, "once a stream");
+    assert_eq!(asked, 1, "keys are requested once per stream");
     let [theirs, known] = [0, 1].map(|number| pair.engines[number].version_vector());
     assert!(!known.covers(&theirs));
     pair.engines.iter().for_each(|engine| engine.check().unwrap());
@@ -251,7 +253,7 @@ fn a_peer_that_does_not_give_keys_costs_no_more() {
     pair.check_same();
 }
 
-/// A row that a name leads to may be another than the one that was meant: then no signature holds.
+/// A dot may resolve to the wrong row. The signature then fails.
 #[test]
 fn a_row_resolved_wrongly_is_noticed_and_asked_for() {
     let mut pair = apart(1 << 20);
@@ -277,7 +279,7 @@ fn a_row_resolved_wrongly_is_noticed_and_asked_for() {
     });
     assert_eq!((tampered, asked, pair.closed.len()), (1, 1, 0));
     pair.check_same();
-    // With keys a signature that does not hold is a lie.
+    // With full keys, a failing signature is misbehaviour.
     write(&mut pair.engines[0], 3, "newer");
     pair.save();
     pair.meet(3, |to, message| {
@@ -289,7 +291,7 @@ fn a_row_resolved_wrongly_is_noticed_and_asked_for() {
     assert_eq!(pair.closed, [(1, Reason::Misbehaved)]);
 }
 
-/// Whatever else another version of a hello says, who it greets and which version it is stand where they always did.
+/// The space and the version have the same offsets in the hellos of all protocol versions.
 #[test]
 fn another_version_is_greeted_and_refused() {
     let mut pair = apart(0);
@@ -298,7 +300,7 @@ fn another_version_is_greeted_and_refused() {
     assert!(greets(&hello, &SpaceId([7; 32])) && !greets(&hello, &SpaceId([8; 32])));
     hello[1] += 1;
     hello.truncate(20);
-    assert!(greets(&hello, &SpaceId([7; 32])), "of that version");
+    assert!(greets(&hello, &SpaceId([7; 32])), "a hello of another version is recognised");
     pair.engines[to].handle(NOW, Input::Received { session: SessionId(1), frame: hello });
     pair.drain(to);
     assert_eq!(pair.closed, [(to, Reason::Incompatible)]);

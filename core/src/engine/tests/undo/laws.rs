@@ -1,4 +1,4 @@
-//! With nobody else about, undo and redo walk through the states that were: any transactions of all types.
+//! Property test: without other writers, undo and redo revisit the earlier states, for transactions over all types.
 
 use alloc::format;
 use alloc::string::String;
@@ -10,7 +10,7 @@ use crate::crdt::{
     BoundedCounterView, FlagView, Keys, ListView, LogView, LwwRegisterView, MvRegisterView, OnceKey, Place,
 };
 
-/// All that views show.
+/// The visible content of all views.
 fn shown(engine: &Engine<MemoryStore>) -> String {
     let rows = engine.reader();
     let mut keys = Vec::new();
@@ -49,7 +49,7 @@ fn shown(engine: &Engine<MemoryStore>) -> String {
     )
 }
 
-/// One of the writes that types offer. What cannot be done now is not done.
+/// One write, chosen from all types. A write that is impossible in the current state is skipped.
 fn step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     let (list, log) = (ListView::at("l").unwrap(), LogView::at("log").unwrap());
     let (map, set) = (LwwMapView::at("m").unwrap(), OrSetView::at("s").unwrap());
@@ -90,8 +90,8 @@ fn step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
 
 properties! {
     sample = 25;
-    /// With nobody else about, undos lead back through all states that were, and redos forth again. Some wait for one
-    /// commit with others, some are saved, and the store may be opened again in between.
+    /// Undos go back through all earlier states, and redos go forward again. Some steps share a commit, some are saved, and the store may
+    /// be reopened in between.
     fn undos_lead_back_and_redos_forth(acts: Vec<(Vec<(u8, u8)>, u8)>, rests: Vec<u8>) -> bool {
         let (mut pair, mut seed) = (alone(), 10);
         let mut rests = rests.into_iter().cycle();

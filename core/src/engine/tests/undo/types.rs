@@ -1,10 +1,10 @@
-//! What an undo makes of counters, flags, lists, keys and documents, against others.
+//! Tests of undo for counters, flags, lists, keys and documents, with concurrent writers.
 
 use super::*;
 use crate::crdt::{BoundedCounterView, FlagView, GCounterView, ListView, OnceKey, OnceView};
 
 #[test]
-fn a_counter_is_turned_back_by_what_no_reset_took_away() {
+fn undo_subtracts_only_amounts_that_were_not_reset() {
     let mut pair = met();
     let add = |engine: &mut _, n| act(engine, |tx| counter().add(tx, n));
     add(&mut pair.engines[0], 10);
@@ -13,14 +13,14 @@ fn a_counter_is_turned_back_by_what_no_reset_took_away() {
     pair.meet(2, |_, _| {});
     assert_eq!((undo(&mut pair.engines[0]), count(&pair.engines[0])), (Some([1, 0, 0]), 110));
     assert_eq!((redo(&mut pair.engines[0]), count(&pair.engines[0])), (Some([1, 0, 0]), 115));
-    // A reset that has seen the 10 and not the 5 leaves the 5 to be taken back.
+    // A reset subtracts the amounts that it has seen. Only later amounts can still be undone.
     undo(&mut pair.engines[0]);
     undo(&mut pair.engines[0]);
     assert_eq!(count(&pair.engines[0]), 100);
     (0..2).for_each(|_| assert_eq!(redo(&mut pair.engines[0]), Some([1, 0, 0])));
     act(&mut pair.engines[1], |tx| counter().reset(tx));
     pair.meet(3, |_, _| {});
-    assert_eq!(count(&pair.engines[0]), 0, "what the other has seen of it is gone");
+    assert_eq!(count(&pair.engines[0]), 0, "the reset subtracted what it had seen");
     add(&mut pair.engines[0], 3);
     act(&mut pair.engines[1], |tx| counter().reset(tx));
     pair.meet(4, |_, _| {});
@@ -29,12 +29,12 @@ fn a_counter_is_turned_back_by_what_no_reset_took_away() {
     assert_eq!(
         (undo(&mut pair.engines[0]), count(&pair.engines[0])),
         (Some([0, 1, 0]), 0),
-        "reset meanwhile"
+        "the amount was already reset"
     );
 }
 
 #[test]
-fn a_reset_is_taken_back_where_no_other_has_seen_as_much() {
+fn a_reset_is_undone_unless_another_reset_covers_it() {
     let mut pair = met();
     act(&mut pair.engines[1], |tx| counter().add(tx, 7));
     pair.meet(2, |_, _| {});
@@ -50,7 +50,7 @@ fn a_reset_is_taken_back_where_no_other_has_seen_as_much() {
 }
 
 #[test]
-fn what_a_clear_took_from_all_comes_back_to_the_writer() {
+fn undoing_a_clear_adds_all_totals_to_the_writer() {
     let mut pair = met();
     act(&mut pair.engines[0], |tx| counter().add(tx, 4));
     act(&mut pair.engines[1], |tx| counter().add(tx, -9));
@@ -71,7 +71,7 @@ fn what_a_clear_took_from_all_comes_back_to_the_writer() {
 }
 
 #[test]
-fn a_bounded_counter_is_turned_back_as_far_as_the_rights_go() {
+fn undo_of_a_bounded_counter_needs_the_rights() {
     let mut pair = met();
     let bounded = BoundedCounterView::at("b").unwrap();
     act(&mut pair.engines[0], |tx| bounded.increment(tx, 5));
@@ -102,7 +102,7 @@ fn keys_stay_used_and_documents_stay_as_they_are() {
     };
     assert!(pay(&mut pair.engines[0]));
     assert_eq!((undo(&mut pair.engines[0]), count(&pair.engines[0])), (Some([1, 0, 1]), 0));
-    assert!(!pay(&mut pair.engines[0]), "it was done, and taken back");
+    assert!(!pay(&mut pair.engines[0]), "the key stays used after the undo");
     assert_eq!(count(&pair.engines[0]), 0);
     assert_eq!((redo(&mut pair.engines[0]), count(&pair.engines[0])), (Some([1, 0, 0]), 5));
     let change = Object::new(Kind::DOCUMENT, "d").unwrap().row(&[7; 32]).unwrap();
@@ -112,7 +112,7 @@ fn keys_stay_used_and_documents_stay_as_they_are() {
 }
 
 #[test]
-fn of_what_was_live_at_once_the_flag_that_was_on_comes_back() {
+fn undo_restores_the_enable_among_concurrent_entries() {
     let mut pair = met();
     let flag = FlagView::at("f").unwrap();
     act(&mut pair.engines[0], |tx| flag.enable(tx));
@@ -122,12 +122,12 @@ fn of_what_was_live_at_once_the_flag_that_was_on_comes_back() {
     act(&mut pair.engines[0], |tx| flag.disable(tx));
     assert_eq!(undo(&mut pair.engines[0]), Some([1, 0, 0]));
     assert!(flag.is_enabled(&pair.engines[0].reader()).unwrap());
-    // What was written back stands for two: the first transaction is not alone in it.
+    // The restored entry stands in for two entries, so it is not the first transaction's alone.
     assert_eq!(undo(&mut pair.engines[0]), Some([0, 1, 0]));
 }
 
 #[test]
-fn an_item_goes_though_it_was_moved_and_stays_where_it_was_edited() {
+fn undo_removes_a_moved_item_and_keeps_an_edited_one() {
     let mut pair = met();
     let list = ListView::at("l").unwrap();
     let first = act(&mut pair.engines[0], |tx| list.push(tx, "a"));

@@ -1,4 +1,4 @@
-//! Rows that are named by a hash of what they hold travel without it, and without what they mention.
+//! Tests that rows keyed by the hash of their payload are sent without that hash, and without the hashes that they mention.
 
 use super::*;
 use crate::row::{Entry, ReadRows, WriteRows};
@@ -9,7 +9,7 @@ fn object() -> Object {
     Object::new(Kind(201), "h").unwrap()
 }
 
-/// Puts a row that says something and mentions others.
+/// Puts a hashed row with some content, which mentions other rows.
 fn put(engine: &mut Engine<MemoryStore>, said: &[u8], mentioned: &[RowKey]) -> RowKey {
     let names: Vec<u8> = mentioned.iter().flat_map(|key| *name(key).unwrap()).collect();
     let payload = [b"mark", &[u8::try_from(mentioned.len()).unwrap()][..], said].concat();
@@ -29,7 +29,7 @@ fn live(engine: &Engine<MemoryStore>) -> Vec<RowKey> {
     keys
 }
 
-/// Some of what is there goes now and then, and a row is put that mentions some of it.
+/// Occasionally removes rows, then puts a row that mentions some existing ones.
 fn step(engine: &mut Engine<MemoryStore>, turn: usize, step: u8) {
     let live = live(engine);
     if step % 8 == 7 {
@@ -44,8 +44,8 @@ fn step(engine: &mut Engine<MemoryStore>, turn: usize, step: u8) {
 }
 
 properties! {
-    /// Both write, remove what the other may mention, and meet now and then; a log may reach back to the last time or not.
-    fn whatever_is_left_out_comes_back(steps: Vec<(bool, u8)>, reaches: bool) -> bool {
+    /// Both engines write, remove rows that the other may mention, and sync occasionally. The log may or may not reach the last sync.
+    fn omitted_hashes_are_always_restored(steps: Vec<(bool, u8)>, reaches: bool) -> bool {
         let mut pair = apart(if reaches { 1 << 20 } else { 400 });
         for (turn, (first, act)) in steps.into_iter().enumerate() {
             step(&mut pair.engines[usize::from(first)], turn, act);
@@ -60,12 +60,12 @@ properties! {
         pair.save();
         pair.meet(1000, |_, _| {});
         pair.check_same();
-        // What is signed is the canonical form: had another come back, somebody would have been shown out.
+        // Signatures cover the canonical form, so a wrong reconstruction would have closed the stream.
         pair.closed.is_empty() && live(&pair.engines[0]) == live(&pair.engines[1])
     }
 }
 
-/// A row that both have, and ten behind it that only one has, each of which mentions the last.
+/// One shared row, then ten rows that only A has. Each mentions the previous one.
 fn chained() -> (Pair, Vec<RowKey>) {
     let mut pair = apart(1 << 20);
     let mut keys = alloc::vec![put(&mut pair.engines[0], b"first", &[])];
@@ -89,7 +89,7 @@ fn no_hash_travels() {
     let holds = |key: &RowKey| bytes.windows(4).any(|some| name(key).unwrap().starts_with(some));
     assert!(!keys.iter().any(holds));
     assert_eq!(unpacked(&pair, &frame, true).ok().unwrap().0, canonical);
-    // Whoever looks nothing up is told what is mentioned in full, and works the names out all the same.
+    // Without lookups, the frame carries the mentioned hashes in full. The receiver still computes the row keys.
     assert!(matches!(unpacked(&pair, &frame, false), Err(Unlinked::Row)));
     let spelled = packed(&pair, &records, false);
     assert_eq!(unpacked(&pair, &spelled, false).ok().unwrap().0, canonical);
@@ -121,20 +121,20 @@ fn each_put(to: usize, message: &mut Message, change: impl FnMut(&mut WirePut)) 
     deltas.deltas.0.iter_mut().flat_map(|delta| &mut delta.puts).filter(|_| to == 1).for_each(change);
 }
 
-/// What no hashed row can be is refused, and nothing has changed.
+/// An invalid hashed row is refused, and nothing changes.
 #[test]
-fn what_cannot_be_worked_out_is_refused() {
+fn an_invalid_hashed_row_is_refused() {
     let long = object().row(&[7; crate::limits::KEY_BYTES - 10]).unwrap();
     let wrong: [&dyn Fn(&mut WirePut); 4] = [
         &|put| put.payload = Payload::new(&b"mar"[..]).unwrap(),
         &|put| put.payload = Payload::new(alloc::vec![0; crate::limits::PAYLOAD_BYTES]).unwrap(),
         &|put| match &mut put.row {
             Row::Hashed(_, mentions) => mentions.at = 4,
-            _ => panic!("it is none"),
+            _ => panic!("expected a hashed row"),
         },
         &|put| match &mut put.row {
             Row::Hashed(stem, _) => *stem = long.clone(),
-            _ => panic!("it is none"),
+            _ => panic!("expected a hashed row"),
         },
     ];
     for (number, wrong) in wrong.into_iter().enumerate() {
@@ -154,9 +154,9 @@ fn what_cannot_be_worked_out_is_refused() {
     }
 }
 
-/// A name that is not that of the payload is another row, and no signature holds for it.
+/// A key that is not the hash of the payload names another row, so the signature fails.
 #[test]
-fn a_payload_under_another_name_is_a_lie() {
+fn a_payload_under_another_key_is_refused() {
     let (mut pair, _) = chained();
     pair.meet(2, |to, message| {
         each_put(to, message, |put| {
@@ -169,7 +169,7 @@ fn a_payload_under_another_name_is_a_lie() {
     assert_eq!(live(&pair.engines[1]).len(), 1);
 }
 
-/// Changes of Automerge have the form that is left out: an edit of a document costs what it says.
+/// Automerge changes are hashed rows, so an edit of a document costs little more than its content.
 #[cfg(feature = "document")]
 #[test]
 fn documents_travel_without_hashes() {
