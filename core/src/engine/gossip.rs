@@ -157,7 +157,7 @@ impl<S: Store> Engine<S> {
         }
         self.early.note_passed(Dot::new(head.replica, head.seq));
         match holder.and_then(|id| self.sessions.get_mut(&id)) {
-            Some(session) => session.hello_soon(self.now, 0),
+            Some(session) => session.schedule.hello_soon(self.now, 0),
             None => self.ask_all(),
         }
         Verdict::Relay
@@ -170,7 +170,11 @@ impl<S: Store> Engine<S> {
             self.asks_at = self.now.mono_ms + ASK_PAUSE_MS;
         }
         for session in self.sessions.values_mut() {
-            if is_first { session.hello_soon(self.now, 0) } else { session.hello_later(self.now) }
+            if is_first {
+                session.schedule.hello_soon(self.now, 0)
+            } else {
+                session.schedule.hello_later(self.now)
+            }
         }
     }
 
@@ -233,8 +237,8 @@ impl<S: Store> Engine<S> {
     /// Asks for a delta that could not be applied: its holder at once, or else every peer within a second.
     fn ask_for_missing(&mut self, holder: Option<SessionId>) {
         match holder.and_then(|id| self.sessions.get_mut(&id)) {
-            Some(session) => session.hello_soon(self.now, 0),
-            None => self.sessions.values_mut().for_each(|session| session.hello_later(self.now)),
+            Some(session) => session.schedule.hello_soon(self.now, 0),
+            None => self.sessions.values_mut().for_each(|session| session.schedule.hello_later(self.now)),
         }
     }
 

@@ -61,14 +61,14 @@ impl<S: Store> Engine<S> {
     /// from it.
     pub fn trust(&mut self, session: SessionId, may_write: bool) {
         if let Some(session) = self.sessions.get_mut(&session) {
-            session.may_write = may_write;
+            session.receiver.trust(may_write);
         }
     }
 
     /// Names the device at the other end of a session, so that its quota applies.
     pub fn identify(&mut self, session: SessionId, device: Option<DeviceKey>) {
         if let Some(session) = self.sessions.get_mut(&session) {
-            session.device = device;
+            session.peer.identify(device);
         }
     }
 

@@ -29,7 +29,7 @@ impl<S: Store> Engine<S> {
         let is_same = self.failed.is_none() && self.root().is_ok_and(|own| own == *root);
         for id in sessions.iter().filter(|_| is_same) {
             self.with_session(*id, &mut |session, cx| {
-                session.put_hello_off(cx);
+                session.postpone_hello(cx);
                 Ok(())
             });
         }
@@ -40,8 +40,9 @@ impl<S: Store> Engine<S> {
     pub fn ask_for_receipts(&mut self, now: Now, dot: &Dot) {
         let durable = &self.space.durable;
         for session in self.sessions.values_mut().filter(|_| durable.heads.contains(dot)) {
-            if session.relies_on_report(durable.generation) && !session.held().contains(dot) {
-                session.hello_soon(now, 0);
+            if session.schedule.relies_on_report(durable.generation) && !session.peer.durable().contains(dot)
+            {
+                session.schedule.hello_soon(now, 0);
             }
         }
     }

@@ -45,7 +45,7 @@ pub use crate::state::{
 use crate::state::{Leave, Space};
 use crate::store::{Commit, Merged, Store, StoreError};
 use crate::sync::message::Message;
-use crate::sync::{self, Context, End, Session, Take};
+use crate::sync::{self, Context, Download, End, Session};
 use expiring::Expiring;
 pub use expiring::Swept;
 use flight::Flight;
@@ -81,7 +81,7 @@ pub struct Engine<S> {
     space: Space<S>,
     sessions: BTreeMap<SessionId, Session>,
     /// The bulk sync being taken in: one at a time.
-    take: Option<Take>,
+    take: Option<Download>,
     early: Early,
     send_budget: Option<usize>,
     out: VecDeque<Output>,
@@ -179,7 +179,7 @@ impl<S: Store> Engine<S> {
                 assert!(previous.is_none(), "a session is connected once, or anew after it was disconnected");
                 self.greet_presence();
                 if role == Initiator {
-                    self.with_session(session, &mut |session, cx| session.say_hello(cx));
+                    self.with_session(session, &mut |session, cx| session.send_hello(cx));
                 }
             }
             Input::Received { session, frame } => {
@@ -217,7 +217,7 @@ impl<S: Store> Engine<S> {
     pub fn poll_timeout(&self) -> Option<u64> {
         // While a commit is on its way a hello waits for it.
         let hello = self.sessions.values().filter(|_| self.space.is_idle()).filter_map(Session::due).min();
-        let take = self.take.as_ref().and_then(Take::deadline);
+        let take = self.take.as_ref().and_then(Download::deadline);
         hello
             .into_iter()
             .chain(take)
@@ -307,9 +307,10 @@ impl<S: Store> Engine<S> {
     /// The app has seen [what was held](Event::Held): the next bulk that removes much passes.
     pub fn allow_removals(&mut self) {
         self.space.leave = Leave::Given;
-        for session in self.sessions.values_mut().filter(|session| session.is_held) {
-            session.is_held = false;
-            session.hello_soon(self.now, 0);
+        for session in self.sessions.values_mut() {
+            if session.receiver.release() {
+                session.schedule.hello_soon(self.now, 0);
+            }
         }
     }
 
@@ -325,18 +326,18 @@ impl<S: Store> Engine<S> {
 
     /// What a session has carried; `None` when it is not open.
     pub fn traffic(&self, session: SessionId) -> Option<Traffic> {
-        self.sessions.get(&session).map(Session::traffic)
+        self.sessions.get(&session).map(|session| session.tally.traffic())
     }
 
     /// What the peer of a session is known to hold durably, as it said itself. Grows while the session is open. Of one that
     /// [keeps nothing](Self::keeps) it is what it has until it ends.
     pub fn held_by(&self, session: SessionId) -> Option<&VersionVector> {
-        self.sessions.get(&session).map(Session::held)
+        self.sessions.get(&session).map(|session| session.peer.durable())
     }
 
     /// Whether the peer of a session keeps what it has, as it said itself: only then can anybody rely on it.
     pub fn keeps(&self, session: SessionId) -> bool {
-        self.sessions.get(&session).is_some_and(|session| !session.is_forgetful())
+        self.sessions.get(&session).is_some_and(|session| session.peer.keeps_data())
     }
 
     /// Whether some peer's data is durable here, as far as that peer had it when its session began.
@@ -397,15 +398,15 @@ impl<S: Store> Engine<S> {
             config: &self.config,
             space: &mut self.space,
             out: &mut self.out,
-            take: &mut self.take,
+            download: &mut self.take,
             push,
             send_budget: &mut self.send_budget,
             hello_others: &mut hello_others,
             sent: false,
         };
         let result = run(session, &mut context);
-        session.on_run(context.sent);
-        self.met |= session.knows_peer();
+        session.tally.end_turn(context.sent);
+        self.met |= session.peer.is_known();
         match result {
             Ok(()) => {}
             Err(End::Peer(reason)) => {
@@ -416,7 +417,7 @@ impl<S: Store> Engine<S> {
         }
         if let Some(after) = hello_others {
             let others = self.sessions.iter_mut().filter(|(other, _)| **other != id);
-            others.for_each(|(_, session)| session.hello_soon(self.now, after));
+            others.for_each(|(_, session)| session.schedule.hello_soon(self.now, after));
         }
     }
 
@@ -434,7 +435,7 @@ impl<S: Store> Engine<S> {
             self.take = None;
             self.space.stats.bulk_aborted += 1;
             // Others may have offered while this one was under way.
-            self.sessions.values_mut().for_each(|session| session.hello_soon(self.now, 0));
+            self.sessions.values_mut().for_each(|session| session.schedule.hello_soon(self.now, 0));
         }
     }
 
@@ -446,19 +447,21 @@ impl<S: Store> Engine<S> {
                 let persisted = self.space.persisted(commit, merged);
                 if self.space.stats.bulk_committed > bulks {
                     self.merge_rest = 0;
-                    self.sessions.values_mut().for_each(|session| session.brings = false);
+                    self.sessions.values_mut().for_each(|session| _ = session.receiver.end_merge());
                 }
                 match persisted {
                     // A bulk that changed nothing is no news: what still differs waits for the next anti-entropy.
                     Ok(false) => {}
                     Ok(true) => {
-                        self.sessions.values_mut().for_each(|session| session.hello_soon(self.now, commit));
+                        self.sessions
+                            .values_mut()
+                            .for_each(|session| session.schedule.hello_soon(self.now, commit));
                     }
                     Err(error) => self.fail(error),
                 }
                 self.retry_early();
                 if core::mem::take(&mut self.space.dropped_meanwhile) {
-                    self.sessions.values_mut().for_each(|session| session.say_dropped(self.now));
+                    self.sessions.values_mut().for_each(|session| session.schedule.report_drop(self.now));
                 }
                 return;
             }
@@ -479,7 +482,7 @@ impl<S: Store> Engine<S> {
         if let Some(take) = self.take.take() {
             self.space.stats.bulk_aborted += 1;
             self.with_session(take.session, &mut |session, cx| {
-                session.give_up_bulk(cx);
+                session.abort_download(cx);
                 Ok(())
             });
         }
@@ -494,10 +497,10 @@ impl<S: Store> Engine<S> {
         self.merge_rest = (2 * self.merge_rest).clamp(2 * REST_MS, MERGE_REST_MS);
         for session in self.sessions.values_mut() {
             session.on_commit_failed(self.now);
-            session.hello_soon(self.now, commit.id);
-            session.deep = None;
-            let rest = if core::mem::take(&mut session.brings) { self.merge_rest } else { REST_MS };
-            session.yields = (self.now.mono_ms + rest, self.space.stats.bulk_committed);
+            session.schedule.hello_soon(self.now, commit.id);
+            session.proof.reset_repairs();
+            let rest = if session.receiver.end_merge() { self.merge_rest } else { REST_MS };
+            session.receiver.pause(self.now.mono_ms + rest, self.space.stats.bulk_committed);
         }
         self.out.push_back(Output::Persist(commit));
     }
@@ -507,7 +510,7 @@ impl<S: Store> Engine<S> {
         if let Some(take) = self.take.as_ref().filter(|take| take.deadline().is_some_and(|at| at <= now)) {
             let id = take.session;
             self.with_session(id, &mut |session, cx| {
-                session.give_up_bulk(cx);
+                session.abort_download(cx);
                 Ok(())
             });
         }
@@ -535,7 +538,7 @@ impl<S: Store> Engine<S> {
         if self.failed.is_none() && (self.rests_until <= self.now.mono_ms || self.space.is_urgent()) {
             match self.space.take_commit() {
                 Ok(Some(commit)) => {
-                    self.sessions.values_mut().for_each(Session::on_commit_taken);
+                    self.sessions.values_mut().for_each(|session| session.inbox.on_commit_taken());
                     self.out.push_back(Output::Persist(commit));
                 }
                 Ok(None) => {}

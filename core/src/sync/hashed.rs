@@ -1,19 +1,18 @@
-//! Rows that are named by a hash of what they hold, without that hash.
+//! Omits the hash from rows whose key is a hash of their payload.
 //!
-//! Problem: hashes do not compress. A row may hold little, and be named by 32 bytes that follow from it; and where such rows
-//! go on from others, they mention them by as many.
+//! Hashes do not compress. A small row may have a 32-byte key that follows from its payload, and 32 more bytes for each
+//! row that it depends on.
 //!
-//! Idea: a *hashed row* is any whose key and payload have this form, whatever type it belongs to:
+//! A *hashed row* is any row of this form, whatever its data type:
 //!
 //! | | bytes |
 //! |---|---|
-//! | key | anything; the *hash*, 32: SHA-256 of what is hashed |
-//! | payload | anything, 4; the first bytes of the hash, 4; what is hashed, to the end |
+//! | key | any prefix; the *hash*, 32: SHA-256 of the body |
+//! | payload | any prefix, 4; the first bytes of the hash, 4; the *body*, to the end |
 //!
-//! What is hashed may *mention* other hashed rows whose keys are the same but for the hash: by their hashes, one behind the other,
-//! near its beginning. In a frame the hash is left out in both places, and each mention is the dot of that row, as far as the
-//! receiver has seen it. Whether a name is right is not asked here: a wrong one makes other canonical bytes, and no signature
-//! holds for them. Changes of Automerge have this form.
+//! The body may *mention* other hashed rows with the same key prefix, by consecutive hashes near its start. A frame omits the
+//! hash from key and payload. It replaces each mention by that row's dot, if the receiver has seen it. This module does not
+//! verify mentions: a wrong one changes the canonical bytes, so the signature fails. Automerge changes have this form.
 
 use alloc::vec::Vec;
 
@@ -23,28 +22,27 @@ use crate::id::Dot;
 use crate::limits::MENTIONS;
 use crate::row::{Payload, RowKey};
 
-/// Bytes of a payload before those of the hash, and how many of the hash follow there.
+/// The length of the payload's prefix, and of the part of the hash that follows it.
 const MARK: usize = 4;
 const CHECK: usize = 4;
 /// Bytes of a hash.
 pub(crate) const HASH: usize = 32;
-/// Mentions are looked for up to so many bytes into what is hashed: each of them costs a look into the store.
+/// The first mention must start within this many bytes of the body. Each offset costs a lookup in the store.
 const REACH: usize = 8;
 
-/// What is left of a hashed row.
+/// A hashed row as it travels.
 pub(crate) struct Shortened {
     /// The key without its hash.
     pub(crate) stem: RowKey,
-    /// The payload without the hash and without what it mentions.
+    /// The payload without the hash and the mentions.
     pub(crate) payload: Payload,
-    /// Where in what is hashed the first mention stood; 0 if there is none.
+    /// The offset of the first mention in the body, or 0 if there is none.
     pub(crate) at: u32,
-    /// What is mentioned, in its order.
+    /// The mentioned rows, in order.
     pub(crate) mentions: Vec<Dot>,
 }
 
-/// Leaves out what follows from the rest; nothing if it is no hashed row. `seen` finds the dot of a row that the receiver has
-/// seen, by its key.
+/// Returns `None` if the row is not a hashed row. `seen` maps a key to its dot, if the receiver has seen that row.
 pub(crate) fn shorten(
     key: &RowKey,
     payload: &[u8],
@@ -53,7 +51,7 @@ pub(crate) fn shorten(
     let (stem, hash) = key.as_bytes().split_last_chunk::<HASH>()?;
     let (mark, rest) = payload.split_at_checked(MARK)?;
     let (check, hashed) = rest.split_at_checked(CHECK)?;
-    // The first bytes alone tell nearly all others.
+    // The first bytes rule out nearly all other rows without hashing.
     if !hash.starts_with(check) || *hash != <[u8; HASH]>::from(Sha256::digest(hashed)) {
         return None;
     }
@@ -73,8 +71,7 @@ pub(crate) fn shorten(
     Some(Shortened { stem: stem_key, payload, at, mentions })
 }
 
-/// Puts a hashed row together again. `mentioned` are the hashes that stood at `at`, one behind the other. `None` if there is no such
-/// row.
+/// Rebuilds a hashed row. `mentioned` has the concatenated hashes to insert at `at`. Returns `None` if the row is invalid.
 pub(crate) fn restore(stem: &RowKey, payload: &[u8], at: u32, mentioned: &[u8]) -> Option<(RowKey, Payload)> {
     let (mark, rest) = payload.split_at_checked(MARK)?;
     let (before, behind) = rest.split_at_checked(usize::try_from(at).ok()?)?;
@@ -83,12 +80,12 @@ pub(crate) fn restore(stem: &RowKey, payload: &[u8], at: u32, mentioned: &[u8]) 
     Some((key, Payload::new([mark, &hash[..CHECK], before, mentioned, behind].concat())?))
 }
 
-/// How many bytes a frame leaves out of a hashed row that mentions so many.
+/// The number of bytes that a frame omits from a hashed row.
 pub(crate) const fn left_out(mentions: usize) -> usize {
     HASH + CHECK + mentions * HASH
 }
 
-/// What a row is mentioned by, if it can be.
+/// The hash by which a row is mentioned, if its key is long enough.
 pub(crate) fn name(key: &RowKey) -> Option<&[u8; HASH]> {
     key.as_bytes().last_chunk()
 }

@@ -1,43 +1,36 @@
-//! Sync sessions: how two replicas come to hold the same data over one stream.
+//! Sync sessions: how two replicas reach the same data over one stream.
 //!
-//! The messages in order, both directions at once (initiator I, responder R):
+//! The messages in order, in both directions at once (initiator I, responder R):
 //!
-//! 1. I: `Hello` names its durable state. R: equal, and it answers `Root`: done, one round trip, 160 bytes both ways.
-//! 2. Else R answers `Hello` and at once begins to send what I lacks; I does the same when that arrives. Where vectors are
-//!    wide they are made out by a sum, and `Rest` or `Vector` follow: see [`vector`].
-//!    What the peer has of the own id comes before own deltas: if it was not written here, `Show` asks for its head, and
-//!    what was never told gets a new id first ([`own`]).
-//! 3. If the sender's log reaches back to the receiver's vector: `Deltas`. Else a bulk: `Offer`, `Accept`, questions about
-//!    what the receiver has seen ([`compare`]), chunks of what it has not, heads, tail, end: see [`serve`] and [`take`].
-//!    What a frame of deltas does not say, since the receiver knows it: [`pack`], [`deltas`], [`hashed`]. How it is written:
-//!    [`frame`].
-//! 4. When a side has sent all and settled all it received, it says `Root`, with what it has to acknowledge (`Settled`). Equal
-//!    claims of both: proven in sync. So two that changed a few rows each say six messages.
-//! 5. The stream stays open. Committed deltas follow at once; a hello again after a bulk commit, after something was
-//!    dropped, and every half minute while the two have changed since they last agreed: that is the anti-entropy.
+//! 1. I sends `Hello` with its durable state. If R's state is equal, R answers `Root`: one round trip, 160 bytes in total.
+//! 2. Otherwise R answers `Hello` and starts to send what I lacks. I does the same when the answer arrives. A wide vector travels
+//!    as a sum, followed by `Rest` or `Vector`. Each side checks the peer's entry for its own id before it sends own deltas.
+//! 3. The sender sends `Deltas` if its log reaches back to the receiver's vector, and a [`snapshot`] otherwise.
+//!    [`pack`], [`deltas`] and [`hashed`] omit what the receiver already knows. [`frame`] encodes the rest.
+//! 4. A side sends `Root` when it has sent everything and settled all it received, or `Settled` if an acknowledgement is due too.
+//!    Equal claims prove that both are in sync. Two replicas that each changed a few rows exchange six messages.
+//! 5. The stream stays open, and committed deltas follow at once. A new hello follows a snapshot commit or dropped data.
+//!    As anti-entropy, a hello is also sent every half minute if the state has changed since both last agreed.
 //!
-//! Nothing here knows a data type; nothing here reads memory that is not durable, except to apply what arrives.
+//! Each layer uses only those before it: the wire format, [`snapshot`], [`session`] and [`context`], [`steps`], [`dispatch`].
+//! This module knows no data type. It reads state that is not durable only to apply what arrives.
 
-mod compare;
+mod context;
 pub(crate) mod deltas;
+mod dispatch;
+mod end;
 pub(crate) mod frame;
 pub(crate) mod hashed;
-mod hello;
-mod live;
-mod live_set;
+mod log;
 pub(crate) mod message;
-mod own;
 pub(crate) mod pack;
-mod receipt;
-mod replay;
-mod schedule;
-mod serve;
 mod session;
-mod take;
-mod traffic;
-mod vector;
+mod snapshot;
+mod steps;
 
+pub(crate) use context::Context;
 pub(crate) use deltas::unpack_alone;
-pub(crate) use hello::greets;
-pub(crate) use session::{Context, End, Session};
-pub(crate) use take::Take;
+pub(crate) use dispatch::greets;
+pub(crate) use end::End;
+pub(crate) use session::Session;
+pub(crate) use snapshot::Download;

@@ -1,4 +1,4 @@
-//! The messages of a bulk: what is on offer, what is compared, what is told.
+//! The messages that offer, compare and transfer a snapshot.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,11 +13,11 @@ use crate::tree::LEAF_DOTS;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BulkAsk {
-    /// Counts the bulks asked for on this stream.
+    /// The number of snapshots requested on this stream.
     pub(crate) round: u32,
-    /// What is staged here.
+    /// The dots that the receiver has staged.
     pub(crate) staged: DotRuns,
-    /// Vectors are equal and roots are not: send every live entry, known or not.
+    /// The vectors are equal and the roots are not. Requests every live entry, known or not.
     pub(crate) deep: bool,
 }
 
@@ -25,13 +25,13 @@ pub(crate) struct BulkAsk {
 pub(crate) struct BulkChunk {
     pub(crate) round: u32,
     pub(crate) replica: ReplicaId,
-    /// The chunk tells of every seq after the chunk before, up to and with this one.
+    /// The chunk covers the seqs after the previous chunk, up to and including this one.
     pub(crate) upto: u64,
-    /// The live ones of them.
+    /// The live seqs in that range.
     pub(crate) live: Runs,
-    /// Contents of live dots that the receiver has staged, by rising seq.
+    /// The content hashes of live dots that the receiver has staged, in seq order.
     pub(crate) staged: BoundedVec<ContentHash, CHUNK_ENTRIES>,
-    /// Entries that the receiver lacks, and all live ones of a replica that forked.
+    /// Entries that the receiver lacks, and all live entries of a forked replica.
     pub(crate) entries: Table<BulkEntry>,
 }
 
@@ -40,7 +40,7 @@ pub(crate) struct BulkHeads {
     pub(crate) round: u32,
     /// Replicas that the receiver knows as far as the sender.
     pub(crate) known: BoundedVec<Dot, FRAME_REPLICAS>,
-    /// The others, with what vouches for them.
+    /// The signed heads of the other replicas.
     pub(crate) heads: BoundedVec<BulkHead, FRAME_REPLICAS>,
     pub(crate) frontier: BoundedVec<Dot, FRAME_REPLICAS>,
 }
@@ -48,14 +48,14 @@ pub(crate) struct BulkHeads {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct BulkEnd {
     pub(crate) round: u32,
-    /// Chunks, heads and parts of the tail that there were. What a lost chunk told would pass for dead.
+    /// The number of chunk, head and tail frames. Without this check, the dots of a lost chunk would count as dead.
     pub(crate) frames: u64,
 }
 
-/// A bulk on offer. The vector is fixed here, before anything under it is compared or read.
+/// The offer of a snapshot. It fixes the vector before anything under it is compared or read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offer {
-    /// Counts the offers of this side on this stream.
+    /// The number of the sender's offers on this stream.
     pub(crate) number: u32,
     pub(crate) replicas: BoundedVec<Offered, FRAME_REPLICAS>,
 }
@@ -64,26 +64,26 @@ pub(crate) struct Offer {
 pub(crate) struct Offered {
     pub(crate) replica: Tag,
     pub(crate) seq: u64,
-    /// How much of it the receiver has seen, as far as is known; what lies above will be told.
+    /// The last seq that the receiver is known to have seen. Chunks cover the seqs above it.
     pub(crate) seen: u64,
-    /// The live root of the dots up to there.
+    /// The hash of the live dots up to `seen`.
     pub(crate) live: Tag,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accept {
-    /// Which offer.
+    /// The number of the offer.
     pub(crate) number: u32,
-    /// Counts the bulks asked for on this stream.
+    /// The number of snapshots requested on this stream.
     pub(crate) round: u32,
-    /// What is staged here.
+    /// The dots that the receiver has staged.
     pub(crate) staged: DotRuns,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Compare {
     pub(crate) round: u32,
-    /// None: everything was compared.
+    /// Empty when the comparison is finished.
     pub(crate) parts: BoundedVec<Part, COMPARE_PARTS>,
 }
 
@@ -92,14 +92,14 @@ pub(crate) struct Compared {
     pub(crate) round: u32,
     pub(crate) children: BoundedVec<Part, COMPARED_PARTS>,
     pub(crate) leaves: BoundedVec<Leaf, COMPARED_PARTS>,
-    /// That was all that was asked for.
+    /// This is the last frame of the answer.
     pub(crate) last: bool,
 }
 
 /// Names a node of a replica's live tree: the seqs whose bits above `bits` are `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Place {
-    /// Which replica, by its place in the offer.
+    /// The index of the replica in the offer.
     pub(crate) at: u32,
     pub(crate) bits: u8,
     pub(crate) index: u64,
@@ -109,9 +109,9 @@ pub(crate) struct Place {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Part {
     pub(crate) place: Place,
-    /// Which children are not empty, the first in the lowest bit. None: it is a leaf.
+    /// One bit for each non-empty child, the first in the lowest bit. Zero for a leaf.
     pub(crate) mask: u16,
-    /// Their hashes.
+    /// The hashes of those children.
     pub(crate) tags: BoundedVec<Tag, 16>,
 }
 
@@ -122,11 +122,11 @@ pub(crate) struct Leaf {
     pub(crate) live: LiveSet,
 }
 
-/// Live seqs, less the first one of their range.
+/// Live seqs, as offsets from the start of their range.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum LiveSet {
     Runs(BoundedVec<(u64, u64), LEAF_DOTS>),
-    /// What lies between each and the one before.
+    /// The number of seqs between each live seq and the previous one.
     Gaps(BoundedVec<u64, LEAF_DOTS>),
     Bitmap(BoundedBytes<LEAF_BYTES>),
 }

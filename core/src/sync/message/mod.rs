@@ -1,43 +1,43 @@
 //! The sync protocol `/rejoin/sync/1`: messages on one stream between two replicas of one space.
 //!
-//! Messages are postcard, each at most [`crate::limits::FRAME_BYTES`]; [`super::frame`] deflates them, and the transport
-//! prefixes their length. Binary, because a hello is to fit in a packet and a delta of two short strings is not to double
-//! in size. Bytes that are not the canonical encoding of a message close the stream.
+//! Messages are postcard, each at most [`crate::limits::FRAME_BYTES`]. [`super::frame`] deflates them, and the transport
+//! prefixes their length. The format is binary so that a hello fits in a packet, and a delta of two short strings does not
+//! double in size. Any encoding other than the canonical one closes the stream.
 //!
 //! | n | message | meaning | data frame |
 //! |---|---|---|---|
-//! | 0 | Hello | this is my durable state; tell me what I lack | |
-//! | 1 | Root | my state now, short: the proof after a catch-up, and the answer to an equal hello | |
-//! | 2 | Vector | the vector of a hello that was too wide for it | |
-//! | 3 | Deltas | a stretch of the log | yes |
-//! | 4 | Ack | data frames received, and settled on disk | |
-//! | 5 | YouWere | your replica once got further than you say; here is your signature | |
-//! | 6 | BulkOffer | the log does not reach back to you, and my vector is too wide for an offer: ask for a bulk | |
-//! | 7 | BulkAsk | send what is live, whatever I have seen; these dots are staged here already | |
-//! | 8 | BulkChunk | live dots of a range of one replica, with the entries that you lack | yes |
-//! | 9 | BulkHeads | the vector that the chunks belong to, with what vouches for it | yes |
-//! | 10 | BulkTail | what was applied since that vector | yes |
-//! | 11 | BulkEnd | that was all, in so many frames: commit | yes |
-//! | 12 | BulkAbort | whoever asked has given up | |
-//! | 13 | BulkVoid | whoever served cannot finish; ask again | |
-//! | 14 | Offer | the same as BulkOffer, with the vector, and for each replica the hash of what is live where the peer has been | |
-//! | 15 | Accept | instead of BulkAsk: send what is live above that; the rest is compared | |
-//! | 16 | Compare | hashes of parts of a tree, or none: everything was compared | |
-//! | 17 | Compared | what differs there: hashes of smaller parts, or the live dots | |
-//! | 18 | Rest | the sum in your hello is mine: of your vector only these entries differ, or may | |
-//! | 19 | Keys | a row that you named by what it replaces is not known here: give keys from now on | |
-//! | 20 | Show | what you say of my replica I did not write: show the head that you have | |
-//! | 21 | Settled | Ack and Root in one | |
+//! | 0 | Hello | the sender's durable state; asks for what it lacks | |
+//! | 1 | Root | the state in short: the proof after a catch-up, and the answer to an equal hello | |
+//! | 2 | Vector | a vector that was too wide for the hello | |
+//! | 3 | Deltas | a range of the log | yes |
+//! | 4 | Ack | the number of data frames received, and durable | |
+//! | 5 | YouWere | a signed head that is further than the peer reported | |
+//! | 6 | BulkOffer | offers a snapshot when the vector is too wide for `Offer` | |
+//! | 7 | BulkAsk | requests all live dots, seen or not, and lists the staged ones | |
+//! | 8 | BulkChunk | the live dots in a range of one replica, with the entries that the receiver lacks | yes |
+//! | 9 | BulkHeads | the snapshot's vector, with signatures | yes |
+//! | 10 | BulkTail | the deltas applied since that vector | yes |
+//! | 11 | BulkEnd | ends the snapshot and counts its frames; the receiver commits | yes |
+//! | 12 | BulkAbort | the receiver has aborted the snapshot | |
+//! | 13 | BulkVoid | the sender cannot finish the snapshot; the receiver may request another | |
+//! | 14 | Offer | offers a snapshot: the vector, and for each replica a hash of the live dots that the peer has seen | |
+//! | 15 | Accept | accepts an `Offer`: unseen dots are sent, and the rest is compared | |
+//! | 16 | Compare | hashes of parts of a tree; empty when the comparison is finished | |
+//! | 17 | Compared | what differs in those parts: hashes of smaller parts, or the live dots | |
+//! | 18 | Rest | the sums of both hellos match, so only these entries may differ | |
+//! | 19 | Keys | a row that was named by a dot is unknown; requests keys from now on | |
+//! | 20 | Show | the peer's entry for the own id was not written here; requests its signed head | |
+//! | 21 | Settled | `Ack` and `Root` in one | |
 //!
-//! A peer that speaks another version is told so and left alone: where the version stands in a hello never changes.
+//! A peer with another version is refused with that reason. The position of the version in a hello never changes.
 //!
-//! Messages of a bulk carry its round, counted by whoever asks: what is still on its way of one that was given up is
-//! not taken for the next.
+//! Snapshot messages carry a round, which the receiver counts. So late frames of an aborted snapshot cannot enter the next one.
 //!
-//! Hashes of state (root, vector, control root) travel as 8 bytes keyed by a nonce, replica ids in hellos as 8-byte tags
-//! keyed the same way: nobody can prepare collisions.
+//! Hashes of state (root, vector, control root) and replica ids in hellos travel as 8 bytes, keyed by a nonce.
+//! An attacker therefore cannot prepare collisions.
 
 mod bulk;
+mod live_set;
 
 use serde::{Deserialize, Serialize};
 
@@ -55,13 +55,13 @@ use crate::limits::{
 use crate::state::{Head, SignedHead, Tags};
 use crate::sync::frame::{Table, WireDelta};
 
-/// The version of the protocol, said in each hello.
+/// The protocol version, sent in each hello.
 pub(crate) const PROTOCOL: u8 = 3;
 
 /// Eight bytes of a keyed hash.
 pub(crate) type Tag = [u8; 8];
 
-/// What hashes on a stream are keyed with: the nonce of the initiator's first hello.
+/// The key of all hashes on a stream: the nonce of the initiator's first hello.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Key(pub(crate) [u8; 8]);
 
@@ -99,7 +99,7 @@ impl Key {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Sum(#[serde(with = "postcard::fixint::le")] pub(crate) u64);
 
-/// A durable state, named by 16 keyed bytes.
+/// Identifies a durable state by 16 keyed bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Claim {
     pub(crate) root: Tag,
@@ -133,17 +133,25 @@ pub(crate) enum Message {
 }
 
 impl Message {
-    /// Whether a message of this kind may come deflated.
+    /// Whether the message counts against the window and is acknowledged.
+    pub(crate) const fn is_data(&self) -> bool {
+        matches!(
+            self,
+            Self::Deltas(_) | Self::BulkChunk(_) | Self::BulkHeads(_) | Self::BulkTail(..) | Self::BulkEnd(_)
+        )
+    }
+
+    /// Whether a message of this kind may be deflated.
     pub(crate) const fn may_deflate(kind: u8) -> bool {
         matches!(kind, 3 | 8 | 10 | 15 | 17)
     }
 
-    /// Whether one of this kind says what has arrived, and brings nothing itself.
+    /// Whether a message of this kind acknowledges frames and carries no data.
     pub(crate) const fn acknowledges(kind: u8) -> bool {
         matches!(kind, 4 | 21)
     }
 
-    /// How much of its beginning is hashes, signatures and the like, which do not compress; `None` if it is all like that.
+    /// The length of the incompressible prefix of hashes and signatures. `None` if the whole message is incompressible.
     pub(crate) fn open_bytes(&self) -> Option<usize> {
         let of = |deltas: &Deltas| codec::encode(&(&deltas.names, &deltas.runs)).len();
         match self {
@@ -163,23 +171,23 @@ pub(crate) struct Hello {
     pub(crate) key: Key,
     pub(crate) space: Tag,
     pub(crate) claim: Claim,
-    /// Names who was removed, and [whose writes end where](crate::state::Writers); zero where a space is open.
+    /// The hash of the removed members and [where their writes end](crate::state::Writers). Zero in an open space.
     pub(crate) control: Tag,
-    /// It answers a hello: no answer is owed.
+    /// This hello answers another one, and needs no answer.
     pub(crate) reply: bool,
     pub(crate) state: Standing,
-    /// Which of the entries is the sender's own replica.
+    /// The index of the sender's own replica among the entries.
     pub(crate) me: Option<u8>,
     pub(crate) vector: HelloVector,
 }
 
-/// What else there is to know of whoever says hello: one byte.
+/// The flags of a hello, in one byte.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "u8", into = "u8")]
 pub(crate) struct Standing {
-    /// It dropped something on this stream: what it was thought to have, it may not have.
+    /// The sender dropped data on this stream, so it may lack what was sent to it.
     pub(crate) dropped: bool,
-    /// It keeps nothing: what it has is gone when it ends, so nobody may rely on it.
+    /// The sender stores nothing durably, so peers must not rely on its copy.
     pub(crate) forgets: bool,
 }
 
@@ -194,16 +202,15 @@ impl TryFrom<u8> for Standing {
 
     fn try_from(bits: u8) -> Result<Self, Self::Error> {
         let standing = Self { dropped: bits & 1 != 0, forgets: bits & 2 != 0 };
-        if bits < 4 { Ok(standing) } else { Err("a bit that means nothing") }
+        if bits < 4 { Ok(standing) } else { Err("unknown flag") }
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum HelloVector {
-    /// All of it.
     Whole(BoundedVec<VectorEntry, HELLO_REPLICAS>),
-    /// The entries that are likely to be news, those that the hello answered names, and the sum over all others. It
-    /// only saves bytes: whether it was right is for the roots to prove.
+    /// The recently changed entries, those of the answered hello, and the sum over all others.
+    /// The sum only saves bytes: the roots prove equality.
     Newest(BoundedVec<VectorEntry, HELLO_LISTED>, Sum),
 }
 
@@ -212,7 +219,7 @@ pub(crate) struct VectorEntry {
     pub(crate) replica: Tag,
     /// Twice the seq, plus one if the replica is known to have forked.
     seq_forked: u64,
-    /// The head of the chain, cut.
+    /// The truncated chain hash.
     pub(crate) chain: Tag,
 }
 
@@ -233,20 +240,20 @@ impl VectorEntry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Vector {
     pub(crate) entries: BoundedVec<VectorEntry, FRAME_REPLICAS>,
-    /// Nothing follows.
+    /// This is the last part of the vector.
     pub(crate) last: bool,
 }
 
 /// Counts of data frames on this stream, from its start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ack {
-    /// Taken in: room for more.
+    /// Frames received, which frees their room in the window.
     pub(crate) received: u64,
-    /// Durable here, or dropped and said so.
+    /// Frames that are durable, or were dropped and reported in a hello.
     pub(crate) durable: u64,
 }
 
-/// What is known here of a replica. The signature is evidence; where the histories part the tags say.
+/// The sender's head of a replica. The signature is the evidence, and the tags locate a fork.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct YouWere {
     pub(crate) head: SignedHead,
@@ -259,7 +266,7 @@ impl YouWere {
     }
 }
 
-/// Deltas in an order that respects causality. Each turns back into its canonical bytes.
+/// Deltas in causal order. The receiver rebuilds the canonical bytes of each.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Deltas {
     /// Every replica named in the frame, once.
@@ -271,15 +278,15 @@ pub(crate) struct Deltas {
 /// A replica in a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Name {
-    /// It is known at the receiver.
+    /// The receiver knows the replica.
     Known(Tag),
-    /// It is not: its id is made of these.
+    /// The receiver does not know the replica, and derives the id from these fields.
     New(Intro),
-    /// It may be known there.
+    /// The receiver may know the replica.
     Whole(ReplicaId),
 }
 
-/// Deltas of one author: a stretch of its chain. There are two of an author where the second is not signed yet.
+/// Consecutive deltas of one author. An author has two runs if the second is not signed yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Run {
     /// Index of the author.
@@ -293,11 +300,11 @@ pub(crate) struct Run {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Previous {
-    /// Enough to notice a fork.
+    /// Enough to detect a fork.
     Short(Tag),
-    /// Enough to prove one. Such a run names no row by what it replaces.
+    /// Enough to prove a fork. Such a run names no row by the dot that it replaces.
     Whole(Chain),
-    /// The run begins with the author's first delta: the chain's start follows from its id.
+    /// The run begins with the author's first delta. The initial chain follows from the id.
     Start,
 }
 
@@ -317,55 +324,55 @@ pub(crate) struct Intro {
     pub(crate) nonce: Nonce,
 }
 
-/// Of the peer's vector these may differ here.
+/// The sender's entries that may differ from the peer's vector.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rest {
-    /// About the peer's how manieth hello on this stream.
+    /// The number of the peer's hello that this answers.
     pub(crate) about: u32,
     pub(crate) entries: BoundedVec<VectorEntry, HELLO_LISTED>,
-    /// The others are the same here; or none of them is known.
+    /// If `true`, all other entries are equal. If `false`, the sender knows none of them.
     pub(crate) same: bool,
 }
 
-/// What travels by gossip.
+/// A gossip message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Gossip {
-    /// A delta, with its author's whole chain before it and signature after it: anybody can check and pass it on.
+    /// A delta with the whole chain before it and the signature after it, so any peer can verify and forward it.
     Delta(Gossiped),
-    /// A delta too large for gossip exists: fetch it.
+    /// Announces a delta that is too large for gossip, so that peers fetch it.
     Announce(Announcement),
-    /// What a device says of itself to whoever is here.
+    /// A device's presence value.
     Presence(Beat),
-    /// In the same form, whom it sees: for hosts.
+    /// The devices that a device sees, in the same form. Hosts use this.
     Sightings(Beat),
 }
 
-/// What a device says of itself: see `engine::presence`.
+/// One presence update: see `engine::presence`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Beat {
     pub(crate) device: DeviceKey,
-    /// Rises with each that a device says.
+    /// Increases with each update of a device.
     pub(crate) number: u64,
-    /// How long it may be shown after it was heard, in milliseconds.
+    /// How long the value may be shown after it was received, in milliseconds.
     pub(crate) lives_ms: u32,
-    /// None when the device goes.
+    /// `None` when the device leaves.
     pub(crate) value: Option<BoundedBytes<PRESENCE_BYTES>>,
     pub(crate) signature: Signature,
 }
 
-/// The head of a replica, with what vouches for it: nobody can claim a delta that its author did not make.
+/// A replica's signed head. The signature prevents announcements of deltas that the author did not make.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Announcement {
     pub(crate) head: SignedHead,
     pub(crate) intro: Intro,
 }
 
-/// A delta that travels by itself.
+/// A self-contained delta.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gossiped {
     pub(crate) intro: Intro,
     pub(crate) previous: Chain,
     pub(crate) signature: Signature,
-    /// Its canonical bytes.
+    /// The canonical bytes.
     pub(crate) delta: BoundedBytes<GOSSIP_BYTES>,
 }

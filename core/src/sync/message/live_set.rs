@@ -1,17 +1,16 @@
 //! The live dots of a leaf on the wire, in the shortest of three forms: runs, gaps, bitmap.
 //!
-//! Which one is shortest depends on how the leaf came to be: runs where little was removed, a bitmap where every other row
-//! was, gaps where little is left. None of them is hashed.
+//! Runs are shortest if few rows were removed, a bitmap if about half were, and gaps if few are left. No form is hashed.
 
 use alloc::vec::Vec;
 
 use crate::codec::{self, BoundedBytes, BoundedVec};
 use crate::limits::LEAF_BYTES;
 use crate::row::Runs;
-use crate::sync::message::LiveSet;
+use crate::sync::message::bulk::LiveSet;
 
 impl LiveSet {
-    /// The rising seqs of a range that begins at `first`; at most as many as a leaf has.
+    /// Encodes ascending seqs of a range that begins at `first`. They must fit in one leaf.
     pub(crate) fn new(first: u64, seqs: &[u64]) -> Self {
         let offsets = || seqs.iter().map(|seq| seq - first);
         let runs: Runs = offsets().collect();
@@ -27,7 +26,7 @@ impl LiveSet {
             next = offset.saturating_add(1);
             gap
         });
-        let leaf = "a leaf has so many dots at most";
+        let leaf = "the dots fit in a leaf";
         let runs = Self::Runs(BoundedVec::new(pairs.collect()).expect(leaf));
         let gaps = Self::Gaps(BoundedVec::new(gaps.collect()).expect(leaf));
         let forms = [Some(runs), Some(gaps), bitmap(offsets())];
@@ -35,7 +34,7 @@ impl LiveSet {
         forms.into_iter().flatten().min_by_key(size).expect("three forms")
     }
 
-    /// The seqs, or nothing when they do not lie within `first..=last`.
+    /// The seqs, or `None` if any lies outside `first..=last`.
     pub(crate) fn seqs(&self, first: u64, last: u64) -> Option<Runs> {
         let mut set = Runs::default();
         let mut next = first;

@@ -1,0 +1,57 @@
+//! Reads the log into frames, for live sync and for the tail of a snapshot.
+
+use alloc::collections::BTreeMap;
+use core::ops::{ControlFlow, Range};
+
+use crate::clock::VersionVector;
+use crate::id::ReplicaId;
+use crate::state::{LogRecord, Space};
+use crate::store::{Store, StoreError};
+use crate::sync::message::{Deltas, Intro, Previous};
+use crate::sync::pack::{Known, Packer};
+
+/// The deltas of one frame, their unpacked size, and the last seq of each replica.
+pub(crate) struct Packed {
+    pub(super) deltas: Deltas,
+    pub(super) bytes: usize,
+    pub(super) ends: BTreeMap<ReplicaId, u64>,
+}
+
+/// Packs one frame of the deltas in `range` that `peer` lacks, and advances both. If `may_name`, rows are named by known dots.
+/// `previous` gets a record and the peer's seq of its replica.
+pub(super) fn pack_log<S: Store>(
+    space: &Space<S>,
+    range: &mut Range<u64>,
+    peer: &mut VersionVector,
+    mut packer: Packer,
+    max_bytes: usize,
+    may_name: bool,
+    mut previous: impl FnMut(&LogRecord, u64) -> Previous,
+) -> Result<Option<Packed>, StoreError> {
+    let mut ends = BTreeMap::new();
+    let mut next = range.end;
+    space.read_log(range.start, &mut |record| {
+        if record.arrival >= range.end {
+            return ControlFlow::Break(());
+        }
+        let replica = record.delta.replica;
+        let seq = peer.seq(&replica);
+        if record.delta.last_seq() > seq {
+            if !packer.has_room(&record, max_bytes) {
+                next = record.arrival;
+                return ControlFlow::Break(());
+            }
+            let head = (seq == 0).then(|| space.durable.heads.get(&replica)).flatten();
+            let intro = head.map(|head| Intro { device: head.device, nonce: head.nonce });
+            let seen = |row: &[u8]| space.dot_seen(row, peer);
+            let known = Known { replaced: &space.replaced, seen: &seen };
+            packer.push(&record, previous(&record, seq), intro, may_name.then_some(&known));
+            peer.observe(replica, record.delta.last_seq());
+            ends.insert(replica, record.delta.last_seq());
+        }
+        ControlFlow::Continue(())
+    })?;
+    range.start = next;
+    let bytes = packer.bytes();
+    Ok((!packer.is_empty()).then(|| Packed { deltas: packer.finish(), bytes, ends }))
+}
