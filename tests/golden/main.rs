@@ -33,11 +33,16 @@ fn recording(kind: &str) -> String {
 
 /// Asserts that both sides sent exactly the recorded frames. Then each side has also accepted the other's recorded frames.
 fn assert_as_recorded(kind: &str, today: &str) {
+    assert_as_recorded_with(kind, today, str::to_owned);
+}
+
+/// The same, but compares what `decode` makes of each line.
+fn assert_as_recorded_with(kind: &str, today: &str, decode: fn(&str) -> String) {
     if let Some(version) = wanted_version() {
         fs::write(fixtures().join(format!("{kind}-{version}.txt")), today).expect("written");
     }
     let recorded = recording(kind);
-    for (line, (today, recorded)) in (1..).zip(today.lines().zip(recorded.lines())) {
+    for (line, (today, recorded)) in (1..).zip(today.lines().map(decode).zip(recorded.lines().map(decode))) {
         assert_eq!(today, recorded, "line {line} of {kind} has changed: do released devices accept it?");
     }
     assert_eq!(today.lines().count(), recorded.lines().count());

@@ -9,7 +9,7 @@ use rejoin::core::identity::Ed25519;
 use rejoin::core::store::MemoryStore;
 use rejoin::core::{SpaceId, Value};
 
-use crate::{Frame, assert_as_recorded, recording, section};
+use crate::{Frame, assert_as_recorded, assert_as_recorded_with, recording, section};
 
 const SPACE: SpaceId = SpaceId([7; 32]);
 const LINK: SessionId = SessionId(1);
@@ -105,6 +105,22 @@ fn converse(ada: &mut Side, bo: &mut Side) -> Vec<Frame> {
     said
 }
 
+/// Replaces the deflate stream in a recorded line by its content. A sender may choose any stream, and released devices
+/// read it with this inflater.
+fn inflated(line: &str) -> String {
+    let Some((from @ ("a" | "b"), frame)) = line.split_once(' ') else { return line.into() };
+    let frame = HEXLOWER.decode(frame.as_bytes()).expect("hexadecimal");
+    if frame[0] & 0x80 == 0 {
+        return line.into();
+    }
+    let after_varint = |at: usize| at + 1 + frame[at..].iter().take_while(|byte| **byte >= 0x80).count();
+    let lengths = after_varint(1);
+    let open: usize = rejoin::core::codec::decode(&frame[1..lengths]).expect("a length");
+    let (head, stream) = frame.split_at(after_varint(lengths) + open);
+    let body = miniz_oxide::inflate::decompress_to_vec(stream).expect("a deflate stream");
+    format!("{from} {} {}", HEXLOWER.encode(head), HEXLOWER.encode(&body))
+}
+
 const CONVERSATIONS: [(&str, u64); 2] = [("replay", 1 << 20), ("bulk", 0)];
 
 #[test]
@@ -115,7 +131,8 @@ fn sessions_are_as_recorded() {
         assert!(ada.in_sync && bo.in_sync, "{name}");
         section(name, &frames)
     });
-    assert_as_recorded("wire", &sections.concat());
+    assert_as_recorded_with("wire", &sections.concat(), inflated);
+    assert!(sections.concat().len() <= recording("wire").len(), "the frames have grown");
 }
 
 /// This test must keep passing when today's engine encodes its own frames differently.

@@ -1,10 +1,11 @@
-//! Packing stretches of the log into frames.
+//! Packs deltas from the log into frames.
 //!
-//! A frame names each replica once and numbers it: by eight bytes if the receiver knows it, by key and nonce if not. A put
-//! that replaces something may leave out its row key and name what it replaces, by its number among the dots that the delta
-//! kills anyway. What was killed is gone here, and a delta does not say which of its kills was in which row: only for what
-//! is remembered ([`Replaced`]) can it be said. A row that is named by what it holds leaves out its name, and what it mentions
-//! ([`super::hashed`]).
+//! A frame lists each replica once, and then refers to it by index. The list has an 8-byte tag for a replica that the
+//! receiver knows, and the key and nonce for any other.
+//!
+//! A put that replaces an entry may omit its row key, and refer to the killed dot. A delta does not record which row each
+//! kill was in, so this only works for puts that [`Replaced`] still holds. A [hashed row](super::hashed) omits its hash
+//! and the hashes that it mentions.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -20,7 +21,7 @@ use crate::sync::message::{Deltas, Intro, Key, Name, Previous, Run};
 
 /// Numbers replicas in the order in which a frame names them.
 struct Names {
-    /// What they are named by; without it in full.
+    /// The key for their tags. Without a key, the frame has their whole ids.
     key: Option<Key>,
     names: Vec<Name>,
     index: BTreeMap<ReplicaId, u32>,
@@ -37,28 +38,28 @@ impl Names {
 
 /// What the receiver can look up.
 pub(crate) struct Known<'a> {
-    /// What puts replaced.
+    /// The dot that each recent put replaced.
     pub(crate) replaced: &'a Replaced,
-    /// The dot of a row that it has seen, by the key of the row.
+    /// Finds, by row key, a dot that the receiver has seen.
     pub(crate) seen: &'a dyn Fn(&[u8]) -> Option<Dot>,
 }
 
-/// A frame in the making.
+/// Builds one frame.
 pub(crate) struct Packer {
     names: Names,
     runs: Vec<Run>,
     run_of: BTreeMap<ReplicaId, u32>,
-    /// Of runs whose newest deltas nobody signed: where these begin, and the run that they are.
+    /// For each run with deltas after its last signature: the index of the first such delta, and a run for them.
     unsigned: BTreeMap<u32, (usize, Run)>,
     deltas: Vec<WireDelta>,
-    /// Hashed rows so far: those behind them may mention them, dead or not.
+    /// The hashed rows in this frame. Later rows may mention them, even if they are dead.
     hashed: BTreeMap<RowKey, Dot>,
     bytes: usize,
     named: usize,
 }
 
 impl Packer {
-    /// A frame for a stream with this key, to a receiver that knows all replicas without an intro; or for anybody.
+    /// With a stream's key, the receiver must know each replica that has no intro. Without a key, any receiver can read the frame.
     pub(crate) fn new(key: Option<Key>) -> Self {
         let (names, index, runs, run_of, unsigned, deltas, hashed) = Default::default();
         let names = Names { key, names, index };
@@ -69,7 +70,7 @@ impl Packer {
         self.deltas.is_empty()
     }
 
-    /// How many bytes its deltas have.
+    /// The canonical size of its deltas.
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -83,8 +84,8 @@ impl Packer {
                 && self.names.names.len() + replicas <= FRAME_REPLICAS)
     }
 
-    /// Adds the next delta of its author. `previous` says the chain before the author's first delta here, `known` what rows may be
-    /// named by.
+    /// Adds the next delta of its author. `previous` is the chain before the author's first delta in this frame.
+    /// With `known`, rows may be named by dots.
     pub(crate) fn push(
         &mut self,
         record: &LogRecord,
@@ -123,7 +124,7 @@ impl Packer {
         self.bytes += record.size;
     }
 
-    /// Only the newest signature of a run is worth its bytes: it vouches for all before it. What comes behind it is apart.
+    /// Keeps only the newest signature of a run, which covers all earlier deltas. Notes where unsigned deltas follow it.
     fn sign(&mut self, run: u32, name: u32, record: &LogRecord) {
         let signature = &mut self.runs[run as usize].signature;
         if record.signature.is_some() {
@@ -136,8 +137,8 @@ impl Packer {
         }
     }
 
-    /// Makes runs of what nobody signed, so that only that waits for another frame: where frames never end at a signature, a
-    /// receiver would have to hold the whole log.
+    /// Moves unsigned deltas into runs of their own, so that only they wait for a later frame. Otherwise a receiver would
+    /// buffer the whole log if no frame ended at a signature.
     fn split(&mut self) {
         let mut parts = BTreeMap::new();
         for (run, (from, rest)) in core::mem::take(&mut self.unsigned) {
@@ -155,7 +156,7 @@ impl Packer {
         }
     }
 
-    /// A put without what the receiver knows, or finds out by itself.
+    /// Omits the parts of a put that the receiver knows or can compute.
     fn put(
         &mut self,
         Put { offset, key, payload }: &Put,
@@ -175,10 +176,10 @@ impl Packer {
             let dots = mentions.iter().map(|dot| (self.names.of(dot.replica), dot.seq)).collect();
             return WirePut { offset: *offset, row: Row::Hashed(stem, Mentions { at, dots }), payload };
         }
-        let replaced = known.filter(|_| self.named < FRAME_NAMED).and_then(|known| known.replaced.by(dot));
-        let number = replaced
-            .zip(killed)
-            .and_then(|(dot, killed)| killed.number(*self.names.index.get(&dot.replica)?, dot.seq));
+        let number = known.zip(killed).filter(|_| self.named < FRAME_NAMED).and_then(|(known, killed)| {
+            let replaced = known.replaced.by(dot)?;
+            killed.number(*self.names.index.get(&replaced.replica)?, replaced.seq)
+        });
         self.named += usize::from(number.is_some());
         let row = number.map_or_else(|| Row::Key(key.clone()), Row::OfKilled);
         WirePut { offset: *offset, row, payload: payload.clone() }

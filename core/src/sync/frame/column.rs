@@ -1,13 +1,13 @@
-//! Columns: what is alike lies together, so that it is short before deflate and vanishes in it.
+//! Columns: values of one field are stored together, so that they are short and compress well.
 //!
 //! | column | bytes |
 //! |---|---|
-//! | numbers | one varint each (LEB128, none longer than it has to be); how many is known from what was read before |
-//! | times | a column of milliseconds, as zigzag differences to the one before, and one of counters: the difference to the one before where the millisecond is the same, else as it is |
-//! | texts | for each but the first how many bytes it shares with the one before; how many it has beyond; those bytes |
+//! | numbers | one varint each (LEB128, without padding); earlier columns give their number |
+//! | times | a column of milliseconds, as zigzag differences to the previous time, and one of counters: a difference within the same millisecond, otherwise the value |
+//! | texts | for each but the first, the length of the prefix that it shares with the previous text; the length of the rest; the bytes of the rest |
 //!
-//! A column is not copied to be read: it is looked through once, to find its end and its sum, and then walked. Texts are
-//! all that can grow in reading, so they are counted against a budget before they are put together.
+//! A column is read in place. A first pass checks it and finds its end. Only texts grow when they are read, so the reader
+//! charges them to a budget before it builds them.
 
 use alloc::vec::Vec;
 use core::marker::PhantomData;
@@ -18,13 +18,14 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::codec::number::{apart, difference, push, take};
 use crate::limits::FRAME_BYTES;
+use crate::sync::frame::matches::common_prefix;
 
-/// Things that are written as columns.
+/// Items that are written as columns.
 pub(crate) trait Columnar: Sized {
-    /// All of them as bytes.
+    /// Encodes the items.
     fn write(items: &[Self]) -> Vec<u8>;
 
-    /// Reads them back; `None` when they are none.
+    /// Decodes items. Accepts only the bytes that [`Self::write`] makes of them.
     fn read(columns: Columns<'_>) -> Option<Vec<Self>>;
 }
 
@@ -74,7 +75,7 @@ impl<'de, T: Columnar> Deserialize<'de> for Table<T> {
 pub(crate) struct Columns<'a>(pub(crate) &'a [u8]);
 
 impl<'a> Columns<'a> {
-    /// A number by itself.
+    /// A single number.
     pub(crate) fn number(&mut self) -> Option<u64> {
         take(&mut self.0).ok()
     }
@@ -86,9 +87,18 @@ impl<'a> Columns<'a> {
 
     /// The next `count` numbers.
     pub(crate) fn numbers(&mut self, count: usize) -> Option<Numbers<'a>> {
-        // Each has a byte at least: a claim beyond that ends here.
-        let (start, mut rest) = ((count <= self.0.len()).then_some(self.0)?, self.0);
-        (0..count).try_for_each(|_| take(&mut rest).map(drop)).ok()?;
+        let (start, mut rest, mut left) = (self.0, self.0, count);
+        while left > 0 {
+            // Most numbers have one byte, so eight are checked at once.
+            if let Some((eight, behind)) = rest.split_first_chunk().filter(|_| left >= 8)
+                && u64::from_le_bytes(*eight) & 0x8080_8080_8080_8080 == 0
+            {
+                (rest, left) = (behind, left - 8);
+            } else {
+                take(&mut rest).ok()?;
+                left -= 1;
+            }
+        }
         self.0 = rest;
         Some(Numbers(&start[..start.len() - rest.len()]))
     }
@@ -118,7 +128,7 @@ impl<'a> Columns<'a> {
     }
 }
 
-/// A column of numbers, walked once. What it gives was looked at before.
+/// A column of numbers that are known to be well formed.
 #[derive(Clone)]
 pub(crate) struct Numbers<'a>(&'a [u8]);
 
@@ -167,7 +177,7 @@ impl Times {
     }
 
     pub(crate) fn end(self, into: &mut Vec<u8>) {
-        into.extend([self.millis, self.counters].concat());
+        append(into, &[self.millis, self.counters]);
     }
 }
 
@@ -198,27 +208,29 @@ pub(crate) struct Texts {
     shared: Vec<u8>,
     own: Vec<u8>,
     bytes: Vec<u8>,
-    last: Option<Vec<u8>>,
+    last: Vec<u8>,
 }
 
 impl Texts {
     pub(crate) fn push(&mut self, text: &[u8]) {
-        let shared = self.last.as_ref().map_or(0, |last| shared(last, text));
-        if self.last.is_some() {
+        let shared = common_prefix(&self.last, text);
+        if !self.own.is_empty() {
             push(&mut self.shared, shared as u64);
         }
         push(&mut self.own, (text.len() - shared) as u64);
         self.bytes.extend_from_slice(&text[shared..]);
-        self.last = Some(text.to_vec());
+        self.last.clear();
+        self.last.extend_from_slice(text);
     }
 
     pub(crate) fn end(self, into: &mut Vec<u8>) {
-        into.extend([self.shared, self.own, self.bytes].concat());
+        append(into, &[self.shared, self.own, self.bytes]);
     }
 }
 
-fn shared(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(one, other)| one == other).count()
+/// Appends finished columns.
+pub(super) fn append(into: &mut Vec<u8>, columns: &[Vec<u8>]) {
+    columns.iter().for_each(|column| into.extend_from_slice(column));
 }
 
 /// Texts being read.
@@ -232,7 +244,7 @@ pub(crate) struct TextsRead<'a> {
 }
 
 impl TextsRead<'_> {
-    /// The next one. What is put together is taken from `budget` first.
+    /// The next text. Its length is subtracted from `budget` before it is built.
     pub(crate) fn next(&mut self, budget: &mut usize) -> Option<&[u8]> {
         let shared = if core::mem::take(&mut self.is_first) { 0 } else { self.shared.small()? as usize };
         let own = self.own.small()? as usize;
@@ -240,7 +252,7 @@ impl TextsRead<'_> {
         *budget = budget.checked_sub(length)?;
         let (bytes, rest) = self.bytes.split_at_checked(own)?;
         self.bytes = rest;
-        // Less would have two meanings: what is shared is said to be.
+        // The shared prefix must be the longest one. Otherwise a text would have two encodings.
         let is_whole = self.last.get(shared).is_none_or(|byte| bytes.first() != Some(byte));
         if shared > self.last.len() || !is_whole {
             return None;
@@ -275,7 +287,7 @@ mod tests {
         }
 
         fn texts_are_read_back(texts: Vec<(u8, Vec<u8>)>) -> bool {
-            // Such that some share their beginning.
+            // Some of the texts share a prefix.
             let texts: Vec<Vec<u8>> =
                 texts.into_iter().map(|(same, rest)| [alloc::vec![7; usize::from(same % 4)], rest].concat()).collect();
             let (mut written, mut bytes) = (Texts::default(), Vec::new());
@@ -288,8 +300,8 @@ mod tests {
     }
 
     #[test]
-    fn a_text_says_all_that_it_shares() {
-        // Two texts `ab`, the second of which says that it shares one byte and brings the other.
+    fn a_text_must_declare_its_whole_shared_prefix() {
+        // Two texts `ab`, but the second declares only one shared byte.
         let bytes = [1, 2, 1, b'a', b'b', b'b'];
         let mut texts = Columns(&bytes).texts(2, 10).unwrap();
         assert!(texts.next(&mut 10).is_some());
@@ -297,7 +309,7 @@ mod tests {
     }
 
     #[test]
-    fn claims_beyond_what_is_there_or_allowed_are_refused() {
+    fn lengths_beyond_the_input_or_the_limits_are_rejected() {
         assert!(Columns(&[0; 9]).numbers(10).is_none());
         assert!(Columns(&[0; 9]).numbers(usize::MAX).is_none());
         // A text of a thousand bytes, then texts that are the same.

@@ -1,27 +1,27 @@
 //! The deltas of a session's frame, as columns.
 //!
-//! | column | what |
+//! | column | content |
 //! |---|---|
-//! | count | of deltas, by itself |
-//! | run | whose each is |
-//! | spare | dots that it burns beyond its last put; without puts, beyond one |
-//! | times | |
-//! | deps | how many dots, at most 16; 17 for a digest |
-//! | names, seqs | of those dots: index of the replica; difference to the last dot of it that a delta here depends on |
+//! | count | the number of deltas |
+//! | run | the index of each delta's run |
+//! | spare | unused dots after the last put; without puts, after the first dot |
+//! | times | the timestamps |
+//! | deps | the number of dependencies, at most 16; 17 for a digest |
+//! | names, seqs | for each dependency: the replica index; the difference to the previous dependency on that replica |
 //! | digests | 16 bytes each |
-//! | puts | how many |
-//! | gaps | dots between each put and the one before in its delta |
+//! | puts | the number of puts |
+//! | gaps | dots between each put and the previous put of its delta |
 //! | rows | 0: the key follows; 1: the key without its hash follows; n: the row of the (n - 1)-th dot that this delta kills |
-//! | mentions | of the rows that are 1: see mentions.rs |
-//! | keys | texts, of the rows that are 0 or 1 |
+//! | mentions | for rows of form 1: see mentions.rs |
+//! | killed | the number of replicas whose dots the delta kills |
+//! | names, runs | for each such replica: its index; its number of runs, minus one |
+//! | first | its first dot, as the difference to its previous killed dot |
+//! | gaps, lengths | dots between two runs, minus one; dots in each run, minus one |
+//! | keys | texts, for rows of form 0 and 1 |
 //! | payloads | texts |
-//! | killed | of how many replicas it kills dots |
-//! | names, runs | index of each, and how many runs of its dots, less one |
-//! | first | the first dot of each, as the difference to the last one killed before |
-//! | gaps, lengths | between each further run and the one before, less one; dots in each run, less one |
 //!
-//! Once deflated, a column that says the same for every delta costs two bytes, and runs of a thinned out range cost a bit
-//! or so for each of its dots: a bitmap would not be shorter.
+//! After deflate, a column that is equal for all deltas costs two bytes. A range with scattered kills costs about one bit
+//! for each dot, so a bitmap would not be shorter.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -33,11 +33,11 @@ use crate::limits::{
     DELTA_KILL_RUNS, DELTA_PUTS, DEPS, FRAME_BYTES, FRAME_DELTAS, FRAME_NAMED, KEY_BYTES, PAYLOAD_BYTES,
 };
 use crate::row::{Payload, RowKey, Runs};
-use crate::sync::frame::column::{Columnar, Columns, Numbers, Texts, TextsRead, Times};
+use crate::sync::frame::column::{Columnar, Columns, Numbers, Texts, TextsRead, Times, append};
 use crate::sync::frame::mentions::{self, Mentions};
 use crate::sync::hashed;
 
-/// A delta in a frame. With its run and the replicas that the frame names it turns back into its canonical bytes.
+/// A delta in a frame. The receiver restores its canonical bytes with the frame's runs and replica names.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct WireDelta {
     /// Index of its run.
@@ -60,7 +60,7 @@ pub(crate) enum WireDeps {
 pub(crate) struct WirePut {
     pub(crate) offset: u32,
     pub(crate) row: Row,
-    /// Of a hashed row what is left of it.
+    /// For a hashed row, the payload without the omitted hashes.
     pub(crate) payload: Payload,
 }
 
@@ -68,14 +68,14 @@ pub(crate) struct WirePut {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Row {
     Key(RowKey),
-    /// A hashed row: its key is this and the hash. See [`crate::sync::hashed`].
+    /// A hashed row: its key is this stem, followed by the hash. See [`crate::sync::hashed`].
     Hashed(RowKey, Mentions),
-    /// That of this one of the dots that the delta kills.
+    /// The row of a dot that the delta kills, by the dot's [number](super::Killed).
     OfKilled(u32),
 }
 
 impl Row {
-    /// Whether it takes a look at other rows to know it.
+    /// Whether the receiver must look up other rows to restore this one.
     pub(crate) const fn is_by_dots(&self) -> bool {
         match self {
             Self::Key(_) => false,
@@ -85,9 +85,9 @@ impl Row {
     }
 }
 
-/// What the deps column says for a digest.
+/// The value of the deps column for a digest.
 const DIGEST: u64 = DEPS as u64 + 1;
-/// What the column of rows says for a hashed one. What is more is a dot that is killed.
+/// The value of the rows column for a hashed row. Larger values name a killed dot.
 const HASHED: u32 = 1;
 
 /// Columns being written.
@@ -115,7 +115,7 @@ struct Draft {
     near: Near,
 }
 
-/// The dots near which others are likely to be, by replica: the last that was depended on, and the last killed.
+/// The bases for differences: the previous dependency and the previous killed dot of each replica.
 #[derive(Default)]
 struct Near {
     deps: BTreeMap<u64, u64>,
@@ -177,32 +177,29 @@ impl Draft {
         for (name, runs) in kills {
             push(&mut self.kill_names, (*name).into());
             push(&mut self.kill_runs, runs.len() as u64 - 1);
-            let mut end = None;
+            let (near, mut end) = (self.near.kills.entry((*name).into()).or_default(), None);
             for (first, last) in runs.iter() {
                 match end {
-                    None => {
-                        let near = self.near.kills.get(&(*name).into()).copied().unwrap_or(0);
-                        push(&mut self.kill_firsts, difference(near, first));
-                    }
+                    None => push(&mut self.kill_firsts, difference(*near, first)),
                     Some(end) => push(&mut self.kill_gaps, first - end - 2),
                 }
                 push(&mut self.kill_lengths, last - first);
                 end = Some(last);
             }
-            self.near.kills.extend(end.map(|end| ((*name).into(), end)));
+            *near = end.unwrap_or(*near);
         }
     }
 
     fn end(self, count: usize) -> Vec<u8> {
         let mut all = Vec::new();
         push(&mut all, count as u64);
-        all.extend([self.runs, self.spare].concat());
+        append(&mut all, &[self.runs, self.spare]);
         self.times.end(&mut all);
-        all.extend([self.deps, self.dep_names, self.dep_seqs, self.digests].concat());
-        all.extend([self.puts, self.gaps, self.rows].concat());
+        append(&mut all, &[self.deps, self.dep_names, self.dep_seqs, self.digests]);
+        append(&mut all, &[self.puts, self.gaps, self.rows]);
         self.mentions.end(&mut all);
-        all.extend([self.killed, self.kill_names, self.kill_runs, self.kill_firsts].concat());
-        all.extend([self.kill_gaps, self.kill_lengths].concat());
+        append(&mut all, &[self.killed, self.kill_names, self.kill_runs, self.kill_firsts]);
+        append(&mut all, &[self.kill_gaps, self.kill_lengths]);
         self.keys.end(&mut all);
         self.payloads.end(&mut all);
         all
@@ -280,7 +277,7 @@ struct ReadPuts<'a> {
     count: usize,
 }
 
-/// Keys and payloads, and how many bytes they may still grow to.
+/// Keys and payloads, and the bytes that they may still take when they are restored.
 struct ReadTexts<'a> {
     keys: TextsRead<'a>,
     payloads: TextsRead<'a>,
@@ -310,7 +307,10 @@ impl<'a> ReadPuts<'a> {
 
     fn next(&mut self, texts: &mut ReadTexts<'a>) -> Option<Vec<WirePut>> {
         let mut next = 0_u32;
-        let put = |_| {
+        // `shape` has checked that the columns hold this many puts.
+        let count = self.counts.small()? as usize;
+        let mut puts = Vec::with_capacity(count);
+        for _ in 0..count {
             let offset = next.checked_add(self.gaps.small()?)?;
             next = offset.checked_add(1)?;
             let row = match self.rows.small()? {
@@ -324,9 +324,9 @@ impl<'a> ReadPuts<'a> {
                 killed => Row::OfKilled(killed - HASHED - 1),
             };
             let payload = Payload::new(texts.payloads.next(&mut texts.budget)?)?;
-            Some(WirePut { offset, row, payload })
-        };
-        (0..self.counts.next()?).map(put).collect()
+            puts.push(WirePut { offset, row, payload });
+        }
+        Some(puts)
     }
 }
 
@@ -352,7 +352,11 @@ impl<'a> ReadKills<'a> {
     }
 
     fn next(&mut self) -> Option<Vec<(u32, Runs)>> {
-        (0..self.counts.next()?).map(|_| self.set()).collect()
+        let mut sets = Vec::new();
+        for _ in 0..self.counts.next()? {
+            sets.push(self.set()?);
+        }
+        Some(sets)
     }
 
     /// The dots of one replica.

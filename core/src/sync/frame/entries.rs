@@ -1,5 +1,5 @@
-//! The entries of a bulk's chunk, as columns: how many; gaps between their seqs; times; 1 for each hashed row, 0 for others; keys;
-//! payloads. Hashed rows are without their hash ([`crate::sync::hashed`]), and mention others in full.
+//! The entries of a bulk chunk, as columns: the count; gaps between their seqs; times; 1 for a hashed row and 0 for any other;
+//! keys; payloads. A [hashed row](crate::sync::hashed) omits its own hash, but keeps the hashes that it mentions.
 
 use alloc::vec::Vec;
 
@@ -9,7 +9,7 @@ use crate::row::{Payload, RowKey};
 use crate::sync::frame::column::{Columnar, Columns, Texts, Times};
 use crate::sync::hashed;
 
-/// A live entry of the chunk's replica. They come by rising seq.
+/// A live entry of the chunk's replica. Entries are sorted by seq.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BulkEntry {
     pub(crate) seq: u64,
@@ -58,7 +58,8 @@ impl Columnar for BulkEntry {
             let key = RowKey::from_bytes(keys.next(&mut budget)?).ok()?;
             let payload = payloads.next(&mut budget)?;
             let (key, payload) = match marks.next()? {
-                0 => (key, Payload::new(payload)?),
+                // A hashed row must omit its hash. Otherwise it would have two encodings.
+                0 if hashed::shorten(&key, payload, |_| None).is_none() => (key, Payload::new(payload)?),
                 1 => {
                     budget = budget.checked_sub(hashed::left_out(0))?;
                     hashed::restore(&key, payload, 0, &[])?

@@ -1,7 +1,6 @@
 //! The dots that a delta kills, numbered in the order in which its frame lists them: replica by replica, by rising seq.
 //!
-//! A delta may kill thousands of dots in as many runs and name each of its rows by one of them, so neither direction walks
-//! the runs for each.
+//! A delta may kill thousands of runs and name each of its rows by a killed dot. So both look-ups are binary searches.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -9,10 +8,10 @@ use core::ops::Range;
 
 use crate::row::Runs;
 
-/// See the module page. Replicas are indices of the frame.
+/// The numbered dots. A replica is named by its index in the frame.
 pub(crate) struct Killed {
     runs: Vec<Numbered>,
-    /// Which runs are of which replica.
+    /// The range of each replica in `runs`.
     of: BTreeMap<u32, Range<usize>>,
 }
 
@@ -47,7 +46,7 @@ impl Killed {
         Some((run.name, seq))
     }
 
-    /// The number of a dot, if it is one of them and the number is small.
+    /// The number of a dot, if the delta kills it and the number fits in 32 bits.
     pub(crate) fn number(&self, name: u32, seq: u64) -> Option<u32> {
         let runs = &self.runs[self.of.get(&name)?.clone()];
         let run = runs.get(runs.partition_point(|run| run.last < seq)).filter(|run| run.first <= seq)?;
@@ -83,7 +82,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_longer_than_numbers_reach_are_no_harm() {
+    fn runs_of_more_than_u32_max_dots_do_not_overflow() {
         let all = Runs::from_range(1, u64::MAX - 1);
         let killed = Killed::new(&[(0, all.clone()), (1, all)]);
         assert_eq!(killed.nth(u32::MAX), Some((0, u64::from(u32::MAX) + 1)));

@@ -1,17 +1,17 @@
-//! What hashed rows mention ([`crate::sync::hashed`]), as columns: how many each; where, of those that mention any; then for each
-//! mention the index of the replica and its seq, as the difference to the one mentioned last of that replica.
+//! The mentions of [hashed rows](crate::sync::hashed), as columns: the count for each row; the position, for each row that has
+//! mentions; the replica index of each mention; its seq, as the difference to the previous mention of that replica.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::codec::number::{apart, difference, push};
 use crate::limits::{FRAME_NAMED, MENTIONS};
-use crate::sync::frame::column::{Columns, Numbers};
+use crate::sync::frame::column::{Columns, Numbers, append};
 
 /// The rows that one row mentions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mentions {
-    /// Where they are left out; 0 if there are none.
+    /// The position of the omitted hashes, or 0 if there are none.
     pub(crate) at: u32,
     /// Their dots, by index of the replica.
     pub(crate) dots: Vec<(u32, u64)>,
@@ -41,7 +41,7 @@ impl Draft {
     }
 
     pub(super) fn end(self, into: &mut Vec<u8>) {
-        into.extend([self.counts, self.places, self.names, self.seqs].concat());
+        append(into, &[self.counts, self.places, self.names, self.seqs]);
     }
 }
 
@@ -57,7 +57,7 @@ pub(super) struct Read<'a> {
 }
 
 impl<'a> Read<'a> {
-    /// Those of so many rows.
+    /// Takes the columns for `rows` hashed rows.
     pub(super) fn new(columns: &mut Columns<'a>, rows: usize) -> Option<Self> {
         let counts = columns.numbers(rows)?;
         if counts.clone().any(|count| count > MENTIONS as u64) {

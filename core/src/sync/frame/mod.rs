@@ -5,30 +5,29 @@
 //! | plain | the message; its first byte is its kind |
 //! | deflated | kind + 128; how many bytes lie open, and how many are deflated (varints); the open bytes; a raw deflate stream (RFC 1951) of the rest |
 //!
-//! Hashes and signatures do not compress, and their bytes would spoil the code for those that do: a message says how
-//! much of its beginning is of that sort, and that part lies open. What does compress is sorted into columns first
-//! (column.rs): all timestamps, all keys, all values together deflate to a sixth less than one delta behind the other.
+//! Hashes and signatures do not compress, and they would spoil the Huffman code for the rest. A message has them at its
+//! start, and that part stays *open*: uncompressed. Deltas and entries are split into [columns](column) first, which
+//! makes the deflated frame a sixth shorter.
 //!
-//! Only kinds that carry data are deflated: a peer is greeted without inflating anything. A frame says how long it will
-//! be, and is refused if that is more than a frame may be, or more than deflate can reach from what is there, before
-//! anything is allocated; more than it says it cannot write. Which stream says it is the sender's choice: only what it
-//! inflates to has to be canonical.
+//! Only messages that carry data may be deflated, so a greeting never starts the inflater. A frame declares its inflated
+//! length. The receiver checks that length against the frame limit and deflate's best ratio before it allocates.
+//! The sender may choose any deflate stream. Only the inflated bytes must be canonical.
 
 mod column;
+mod deflate;
 mod deltas;
 mod entries;
+mod huffman;
 mod killed;
+mod matches;
 mod mentions;
 #[cfg(test)]
 mod tests;
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::mem::swap;
 
-use miniz_oxide::deflate::core::{
-    CompressionStrategy, CompressorOxide, TDEFLFlush, TDEFLStatus, compress,
-    create_comp_flags_from_zip_params,
-};
 use miniz_oxide::inflate::TINFLStatus;
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress, inflate_flags};
 
@@ -45,13 +44,10 @@ use crate::sync::message::Message;
 
 /// Set in the kind of a deflated message.
 const DEFLATED: u8 = 0x80;
-/// Fewer bytes than these never paid for the code that deflate has to send with them.
+/// A shorter body is not deflated, because the Huffman code would cost more than it saves.
 const LEAST_BYTES: usize = 96;
-/// How hard miniz looks for what was there before. Looking harder takes longer, for a hundredth. It is told not to use what is
-/// shorter than six bytes: among digits that is everywhere, and naming it is longer than the digits.
-const LEVEL: i32 = 6;
 
-/// A message as it is sent.
+/// Encodes a message as a frame.
 pub(crate) fn seal(message: &Message) -> Vec<u8> {
     let plain = codec::encode(message);
     assert!(plain.len() <= FRAME_BYTES, "messages are built within the limit of a frame");
@@ -59,7 +55,7 @@ pub(crate) fn seal(message: &Message) -> Vec<u8> {
     open.and_then(|open| deflated(&plain, open)).unwrap_or(plain)
 }
 
-/// How many bytes the message of a frame has that was sealed here.
+/// The inflated length of a frame that [`seal`] made.
 pub(crate) fn plain_bytes(frame: &[u8]) -> usize {
     let claimed =
         |mut rest| Some(1 + number::take_length(&mut rest).ok()? + number::take_length(&mut rest).ok()?);
@@ -69,34 +65,57 @@ pub(crate) fn plain_bytes(frame: &[u8]) -> usize {
     }
 }
 
-/// Nothing if it is no shorter.
+/// Returns `None` if the deflated frame is not shorter.
 fn deflated(plain: &[u8], open: usize) -> Option<Vec<u8>> {
     let (head, body) = plain.split_at(open);
-    let mut frame = alloc::vec![plain[0] | DEFLATED];
+    let mut frame = Vec::with_capacity(open + body.len() * 5 / 8);
+    frame.push(plain[0] | DEFLATED);
     number::push(&mut frame, (head.len() - 1) as u64);
     number::push(&mut frame, body.len() as u64);
     frame.extend_from_slice(&head[1..]);
-    let start = frame.len();
-    let flags = create_comp_flags_from_zip_params(LEVEL, 0, CompressionStrategy::Filtered as i32);
-    frame.resize(plain.len().max(start), 0);
-    let mut deflater = Box::new(CompressorOxide::new(flags));
-    let (status, _, written) = compress(&mut deflater, body, &mut frame[start..], TDEFLFlush::Finish);
-    frame.truncate(start + written);
-    (status == TDEFLStatus::Done && frame.len() < plain.len()).then_some(frame)
+    deflate::deflate(body, &mut frame);
+    // A frame can wait long in a send queue, where only its length is counted.
+    frame.shrink_to_fit();
+    (frame.len() < plain.len()).then_some(frame)
 }
 
-/// Reads what a peer sent: at most [`FRAME_BYTES`], inflated too.
+/// Decodes a frame from a peer. The frame and its inflated message are both limited to [`FRAME_BYTES`].
 pub(crate) fn open(frame: &[u8]) -> Result<Message, CodecError> {
     if frame.len() > FRAME_BYTES {
         return Err(CodecError::Malformed);
     }
     match frame.first() {
-        Some(kind) if kind & DEFLATED != 0 => {
-            let plain = inflated(frame).ok_or(CodecError::Malformed)?;
-            codec::decode(&plain)
-        }
-        _ => codec::decode(frame),
+        Some(kind) if kind & DEFLATED != 0 => decode(&inflated(frame).ok_or(CodecError::Malformed)?),
+        _ => decode(frame),
     }
+}
+
+/// Accepts the same bytes as [`codec::decode`], but does not encode the message's table again to compare it.
+///
+/// A table is the last field of its message, and its reader only accepts canonical columns.
+fn decode(plain: &[u8]) -> Result<Message, CodecError> {
+    /// The encoding of a table without items: its length, and a count of zero.
+    const EMPTY_TABLE: [u8; 2] = [1, 0];
+    let (mut message, rest) = postcard::take_from_bytes(plain).map_err(|_| CodecError::Malformed)?;
+    let (mut deltas, mut entries) = Default::default();
+    let mut swap_table = |message: &mut Message| {
+        match message {
+            Message::Deltas(own) | Message::BulkTail(_, own) => swap(&mut own.deltas, &mut deltas),
+            Message::BulkChunk(chunk) => swap(&mut chunk.entries, &mut entries),
+            _ => return false,
+        }
+        true
+    };
+    let has_table = swap_table(&mut message);
+    let encoded = codec::encode(&message);
+    swap_table(&mut message);
+    let is_canonical = if has_table {
+        let table = encoded.strip_suffix(&EMPTY_TABLE).and_then(|head| plain.strip_prefix(head));
+        table.is_some_and(|mut table| number::take_length(&mut table).is_ok())
+    } else {
+        encoded == plain
+    };
+    if is_canonical && rest.is_empty() { Ok(message) } else { Err(CodecError::NotCanonical) }
 }
 
 fn inflated(frame: &[u8]) -> Option<Vec<u8>> {

@@ -1,4 +1,4 @@
-//! Frames come back as they were, and what claims more than it is gets nothing.
+//! Frames decode to the message that was sealed. Frames that exceed a limit or are not canonical are rejected.
 
 use alloc::vec;
 use alloc::vec::Vec;
@@ -80,7 +80,98 @@ fn deltas(deltas: Vec<WireDelta>) -> Message {
     Message::Deltas(Deltas { names, runs: BoundedVec::default(), deltas: Table(deltas) })
 }
 
+fn chunk(all: Vec<Some<BulkEntry>>, round: u32) -> Message {
+    let mut entries: Vec<BulkEntry> = all.into_iter().map(|entry| entry.0).collect();
+    entries.sort_by_key(|entry| entry.seq);
+    entries.dedup_by_key(|entry| entry.seq);
+    let (replica, staged) = (ReplicaId::from_u128(7), BoundedVec::default());
+    let live = entries.iter().map(|entry| entry.seq).collect();
+    Message::BulkChunk(BulkChunk { round, replica, upto: u64::MAX, live, staged, entries: Table(entries) })
+}
+
+/// Whether `decode` agrees with the general decoder after each byte is changed, padded as a varint, or followed by another.
+fn decodes_as_the_codec_does(message: &Message, bits: u8) -> bool {
+    let plain = codec::encode(message);
+    (0..plain.len()).all(|at| {
+        let with = |bytes: &[u8]| [&plain[..at], bytes, &plain[at + 1..]].concat();
+        let damaged = [with(&[plain[at] ^ bits]), with(&[plain[at] | 0x80, 0]), with(&[plain[at], bits])];
+        damaged.iter().all(|bytes| decode(bytes).ok() == codec::decode(bytes).ok())
+    })
+}
+
+/// Joins columns of several sorts: random symbols of a small or large alphabet, runs, and copies of earlier bytes.
+fn columns(seed: u64, count: usize) -> Vec<u8> {
+    let mut random = blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof();
+    let mut draw = |length: usize| {
+        let mut bytes = vec![0; length];
+        random.fill(&mut bytes);
+        bytes
+    };
+    let mut all: Vec<u8> = Vec::new();
+    for _ in 0..count {
+        let [sort, scale, a, b, c, d] = draw(6).try_into().unwrap();
+        let length = usize::from(u16::from_le_bytes([a, b])) >> (scale % 16);
+        let distance = 1 + (usize::from(u16::from_le_bytes([c, d])) >> (scale / 16));
+        match sort % 6 {
+            0 => all.extend(draw(2 * length)),
+            1 => all.extend(draw(length).iter().map(|byte| c.wrapping_add(byte & d))),
+            2 => all.extend(
+                draw(2 * length)
+                    .chunks(2)
+                    .map(|two| two[0].max(1).ilog2() + 8 * two[1].max(1).ilog2())
+                    .map(|n| n.to_le_bytes()[0]),
+            ),
+            3 => all.resize(all.len() + length, c),
+            _ => (0..length).for_each(|_| all.push(all.len().checked_sub(distance).map_or(d, |at| all[at]))),
+        }
+    }
+    all
+}
+
+/// Deflates bytes, checks that a plain inflater restores them, and returns the deflated size.
+fn deflated_size(bytes: &[u8]) -> usize {
+    let mut stream = Vec::new();
+    deflate::deflate(bytes, &mut stream);
+    assert!(miniz_oxide::inflate::decompress_to_vec(&stream).unwrap() == bytes);
+    stream.len()
+}
+
+#[test]
+fn a_plain_inflater_reads_every_stream() {
+    for seed in 0..400 {
+        let bytes = columns(seed, usize::try_from(seed % 12).unwrap());
+        assert!(deflated_size(&bytes) <= bytes.len() + bytes.len() / 100 + 10, "seed {seed}");
+    }
+    // The limits of the window and of a match.
+    let random: Vec<u8> = (0..1100_u32).flat_map(|n| *blake3::hash(&n.to_le_bytes()).as_bytes()).collect();
+    for distance in [32_767, 32_768, 32_769] {
+        let size = deflated_size(&[&random[..distance], &random[..2000]].concat());
+        assert_eq!(size < distance + 1000, distance <= 32_768, "{distance}");
+    }
+    (0..600).for_each(|length| assert!(deflated_size(&vec![7; length]) < 16));
+}
+
+#[test]
+fn streams_are_as_short_as_those_of_a_general_encoder() {
+    let hex = |n: u64| blake3::hash(&n.to_le_bytes()).to_hex().as_bytes()[..32].to_vec();
+    let digits: Vec<u8> = (0..2000).flat_map(hex).collect();
+    assert!(deflated_size(&digits) < digits.len() * 51 / 100);
+    // Matches are found again after a column without any.
+    let text = include_bytes!("deltas.rs");
+    let repeated: Vec<u8> = (0..2000_u64).flat_map(|n| hex(n * n % 101)).collect();
+    for bytes in [text.to_vec(), [&digits, &text[..]].concat(), [digits, repeated].concat()] {
+        let (own, general) = (deflated_size(&bytes), miniz_oxide::deflate::compress_to_vec(&bytes, 6).len());
+        assert!(own < general * 108 / 100, "{own} against {general}");
+    }
+}
+
 properties! {
+    fn only_canonical_messages_are_accepted(some: [Some<WireDelta>; 2], entries: [Some<BulkEntry>; 2], bits: u8) -> bool {
+        let accept = Message::Accept(Accept { number: 1, round: 1, staged: DotRuns::default() });
+        let messages = [deltas(some.map(|delta| delta.0).into()), chunk(entries.into(), 1), accept];
+        messages.iter().all(|message| decodes_as_the_codec_does(message, bits))
+    }
+
     fn deltas_come_back(all: Vec<Some<WireDelta>>) -> bool {
         let all: Vec<WireDelta> = all.into_iter().map(|delta| delta.0).collect();
         let message = deltas(all.clone());
@@ -88,22 +179,16 @@ properties! {
     }
 
     fn entries_come_back(all: Vec<Some<BulkEntry>>, round: u32) -> bool {
-        let mut entries: Vec<BulkEntry> = all.into_iter().map(|entry| entry.0).collect();
-        entries.sort_by_key(|entry| entry.seq);
-        entries.dedup_by_key(|entry| entry.seq);
-        let (replica, staged) = (ReplicaId::from_u128(7), BoundedVec::default());
-        let live = entries.iter().map(|entry| entry.seq).collect();
-        let entries = Table(entries);
-        let chunk = Message::BulkChunk(BulkChunk { round, replica, upto: u64::MAX, live, staged, entries });
+        let chunk = chunk(all, round);
         open(&seal(&chunk)).unwrap() == chunk
     }
 
-    fn damaged_columns_are_no_harm(all: Vec<Some<WireDelta>>, at: usize, bits: u8) -> bool {
+    fn damaged_columns_are_rejected_or_canonical(all: Vec<Some<WireDelta>>, at: usize, bits: u8) -> bool {
         let all: Vec<WireDelta> = all.into_iter().map(|delta| delta.0).collect();
         let mut bytes = WireDelta::write(&all);
         let at = at % bytes.len();
         bytes[at] ^= bits;
-        // What is read at all is written as it was read: one meaning, one form.
+        // Columns that are accepted must be canonical.
         WireDelta::read(Columns(&bytes)).is_none_or(|read| WireDelta::write(&read) == bytes)
     }
 }
@@ -120,7 +205,7 @@ fn put(row: Row, payload: Payload) -> WireDelta {
     }
 }
 
-/// As many deltas as somebody makes who changes one row at a time.
+/// Deltas that each replace one row.
 fn edits(count: u64, value: impl Fn(u64) -> Vec<u8>) -> Vec<WireDelta> {
     let one = |n| {
         let runs = Runs::from_range(n * 7, n * 7);
@@ -149,7 +234,7 @@ fn columns_cost_what_differs() {
 }
 
 #[test]
-fn what_would_not_be_shorter_is_sent_plain() {
+fn an_incompressible_message_is_sent_plain() {
     let random =
         |n: u64| (0..32).map(|at| blake3::hash(&(n * 32 + at).to_le_bytes()).as_bytes()[0]).collect();
     let one = deltas(edits(1, random));
@@ -172,7 +257,7 @@ fn bombs_are_refused() {
     for claimed in [zeros.len(), FRAME_BYTES, FRAME_BYTES - 1, 1000, 0, usize::MAX] {
         assert!(inflated(&frame_of(3, claimed, &zeros)).is_none(), "{claimed}");
     }
-    // As much as a frame may be is inflated, and no more than deflate can reach is believed.
+    // The largest frame is inflated. A length beyond deflate's best ratio is rejected.
     let most = &zeros[..FRAME_BYTES - 1];
     assert_eq!(inflated(&frame_of(3, most.len(), most)).unwrap().len(), FRAME_BYTES);
     assert!(inflated(&frame_of(3, most.len(), &zeros[..1000])).is_none(), "too short a stream for that");
@@ -180,7 +265,7 @@ fn bombs_are_refused() {
         inflated(&frame_of(3, 1001, &zeros[..1000])).is_none()
             && inflated(&frame_of(3, 999, &zeros[..1000])).is_none()
     );
-    // Kinds that carry no data, and whatever follows the stream.
+    // Kinds that carry no data, and bytes after the stream.
     for kind in [0, 1, 2, 4, 5, 9, 12, 14, 16, 18, 19, 21, 100] {
         assert!(inflated(&frame_of(kind, 1000, &zeros[..1000])).is_none(), "{kind}");
     }
@@ -192,7 +277,7 @@ fn bombs_are_refused() {
 }
 
 #[test]
-fn what_a_frame_leaves_out_grows_within_bounds() {
+fn restored_keys_and_payloads_are_bounded() {
     // A few bytes each, a kilobyte each when they are put together.
     let long = vec![7; KEY_BYTES - 20];
     let same =
@@ -213,7 +298,7 @@ fn what_a_frame_leaves_out_grows_within_bounds() {
 }
 
 #[test]
-fn what_is_left_out_of_hashed_rows_counts_too() {
+fn omitted_hashes_count_against_the_bounds() {
     let dots = vec![(0, 1); MENTIONS];
     let mentioning = |dots: &[(u32, u64)], count: usize| {
         let row = Row::Hashed(key(b""), Mentions { at: 0, dots: dots.to_vec() });
@@ -222,11 +307,19 @@ fn what_is_left_out_of_hashed_rows_counts_too() {
     };
     assert!(mentioning(&dots, FRAME_NAMED / MENTIONS) && !mentioning(&dots, FRAME_NAMED / MENTIONS + 1));
     assert!(!mentioning(&[(0, 1); MENTIONS + 1], 1));
-    // A bulk's entry is a hashed row or is none: there is one form of each.
+    // A hashed row in a bulk always omits its hash.
     let (key, payload) = hashed::restore(&key(b""), b"mark", 0, &[]).unwrap();
     let entry = BulkEntry { seq: 1, timestamp: 1, key: key.clone(), payload };
     let short = BulkEntry::write(core::slice::from_ref(&entry));
-    assert!(short.len() < 32 && BulkEntry::read(Columns(&short)).unwrap() == [entry]);
+    assert!(short.len() < 32 && BulkEntry::read(Columns(&short)).unwrap() == [entry.clone()]);
+    let payload = Payload::new([&entry.payload[..], b"!"].concat()).unwrap();
+    let mut whole = BulkEntry::write(&[BulkEntry { payload, ..entry.clone() }]);
+    assert!(BulkEntry::read(Columns(&whole)).is_some());
+    // Without the added byte, these columns hold the hashed row with its hash.
+    whole.pop();
+    let length = whole.len() - entry.payload.len() - 1;
+    whole[length] -= 1;
+    assert!(BulkEntry::read(Columns(&whole)).is_none());
 }
 
 #[test]
