@@ -187,11 +187,16 @@ impl<S: Disk> Host<S> {
         frames
     }
 
-    /// Applies the deltas that another host has published.
-    pub fn hear(&mut self, other: &mut Self) {
-        for (index, frame) in std::mem::take(&mut other.published).into_iter().enumerate() {
-            self.run(Some(Input::Gossiped { id: GossipId(index as u64), frame }));
+    /// Applies the deltas that other hosts have published. The engine gets them all before it is polled, as a backlog.
+    pub fn hear<'a>(&mut self, others: impl IntoIterator<Item = &'a mut Self>)
+    where
+        S: 'a,
+    {
+        let frames = others.into_iter().flat_map(|other| std::mem::take(&mut other.published));
+        for (id, frame) in (0..).zip(frames) {
+            self.engine.handle(self.now, Input::Gossiped { id: GossipId(id), frame });
         }
+        self.run(None);
     }
 
     fn receive(&mut self, session: SessionId, frames: Vec<Vec<u8>>) -> Vec<Vec<u8>> {

@@ -129,6 +129,11 @@ pub trait CounterReplica: Sized {
     /// Merges another replica.
     fn absorb(&mut self, other: &mut Self);
 
+    /// Merges several replicas.
+    fn absorb_all(&mut self, others: &mut [Self]) {
+        others.iter_mut().for_each(|other| self.absorb(other));
+    }
+
     /// Returns the counter's value.
     fn value(&mut self) -> u64;
 

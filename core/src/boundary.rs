@@ -66,6 +66,8 @@ pub enum Input {
         session: SessionId,
     },
     /// A gossip message arrived. Gossip may delay, duplicate, reorder or lose messages. The engine answers with [`Output::Judged`].
+    ///
+    /// A host may pass several messages before it polls. The engine then verifies their signatures together, which is faster.
     Gossiped {
         /// The id of the message.
         id: GossipId,

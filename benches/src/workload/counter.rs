@@ -15,7 +15,7 @@ pub fn counter<C: CounterReplica>(task: &Task) -> Measures {
         }
     });
     let (first, others) = replicas.split_first_mut().expect("there are replicas");
-    let ((), merging) = cpu(|| others.iter_mut().for_each(|other| first.absorb(other)));
+    let ((), merging) = cpu(|| first.absorb_all(others));
     let all = (each * task.replicas) as u64;
     assert_eq!(first.value(), all, "increments were lost or counted twice");
     let saved = first.saved() as f64 / task.replicas as f64;

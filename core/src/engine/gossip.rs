@@ -1,22 +1,25 @@
-//! Gossip: own deltas published as they become durable, others' taken in, early ones kept for a while.
+//! Gossip: publishes durable deltas, and judges and applies the messages of other devices.
 //!
-//! Who has few peers tells them on its streams, and does not publish. So a hub, which has too many for that, publishes what came on a
-//! stream as well: nobody else would pass it on before the next hello.
+//! A device with few peers pushes deltas on its streams and does not publish. A hub has too many peers for that. So it also
+//! publishes deltas that arrived on a stream, because no other device would forward them before the next hello.
 //!
-//! Gossip only saves time. A message may come late, twice, out of order or never; whatever it cannot deliver is found by
-//! the next hello. Runs that arrive before their past are kept, verified, up to a bound.
+//! Gossip only reduces latency. A message may arrive late, twice, out of order or never, and the next hello repairs that.
+//!
+//! Received deltas wait in a backlog until the host polls, or gives the engine another input. Their signatures are then
+//! verified in one batch. Of a [long chain](is_catch_up), only the newest signature is verified. The other signatures are
+//! discarded, and their messages are not relayed. The device announces the chain's head instead.
 
 use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::boundary::{Output, Push, SessionId, Verdict};
+use crate::boundary::{GossipId, Output, Push, SessionId, Verdict};
 use crate::codec::{self, BoundedBytes};
 use crate::engine::Engine;
 use crate::engine::presence::Topic;
 use crate::id::{Dot, ReplicaId};
-use crate::identity::signed_head;
+use crate::identity::{SignedHash, signed_head};
 use crate::limits::GOSSIP_BYTES;
 use crate::planted::Rule;
 use crate::row::{Deps, chain_start};
@@ -25,25 +28,33 @@ use crate::store::{Store, StoreError};
 use crate::sync::message::{Announcement, Gossip, Gossiped, Intro};
 use crate::sync::unpack_alone;
 
-/// So many deltas of others that came on streams are published at once. More is no news: somebody was away, and catches up.
+/// Most deltas of other devices that are passed on one by one. A longer series is a catch-up, which sync handles better.
 pub(super) const NEWS: usize = 8;
-/// Most deltas that are remembered as published by others.
+/// Most deltas that are remembered as published by other devices.
 const PASSED: usize = 4096;
-/// Least milliseconds between two hellos to everybody that gossip is the reason of.
+/// Most messages in the backlog. A larger batch does not make a signature cheaper.
+const BACKLOG: usize = 256;
+/// Least milliseconds between two rounds of hellos that gossip causes.
 const ASK_PAUSE_MS: u64 = 500;
 
-/// Verified runs whose past is not here yet.
+/// Received gossip that is not durable yet.
 #[derive(Default)]
 pub(super) struct Early {
+    /// Deltas whose signatures are not verified yet, in the order of arrival.
+    backlog: Vec<Unjudged>,
+    /// Verified deltas whose dependencies are missing, and their size.
     runs: BTreeMap<(ReplicaId, u64), Vec<Received>>,
     bytes: usize,
-    /// The ends of deltas that gossip has brought and that are not durable: everybody gets those without this device.
+    /// The last dots of deltas that gossip has brought. This device need not publish them.
     passed: BTreeSet<Dot>,
+    /// The last dots of chains that were not relayed. Each is announced when it is durable.
+    unrelayed: BTreeSet<Dot>,
 }
 
 impl Early {
+    /// Drops everything except the backlog, whose messages are owed a verdict.
     pub(super) fn clear(&mut self) {
-        *self = Self::default();
+        *self = Self { backlog: core::mem::take(&mut self.backlog), ..Self::default() };
     }
 
     fn note_passed(&mut self, dot: Dot) {
@@ -53,11 +64,36 @@ impl Early {
     }
 }
 
+/// A gossiped delta that waits for its verdict.
+struct Unjudged {
+    id: GossipId,
+    /// The session of the peer that published it, if the host knows that.
+    holder: Option<SessionId>,
+    received: Received,
+}
+
+impl Unjudged {
+    /// Whether `next` continues this delta's hash chain. Then a signature on `next` also covers this delta.
+    fn precedes(&self, next: &Self) -> bool {
+        let (this, next) = (&self.received, &next.received);
+        // An author could also sign a link with a lower seq. That signature would not fit the head that the chain ends in.
+        let is_adjacent = this.delta.last_seq() == next.delta.first_seq - 1;
+        this.delta.replica == next.delta.replica && is_adjacent && this.chain == next.previous
+    }
+}
+
+/// Whether only the newest signature of a chain is verified.
+///
+/// That does not apply to messages from their publisher. All its neighbours receive those, and each would announce the head.
+fn is_catch_up(chain: &[Unjudged]) -> bool {
+    chain.len() > NEWS && chain.iter().all(|message| message.holder.is_none())
+}
+
 fn size(run: &[Received]) -> usize {
     run.iter().map(|received| received.bytes.len()).sum()
 }
 
-/// A delta as it is published, unless it is too large for that.
+/// Encodes a delta for gossip. Returns `None` if it is too large, or has no signature of its own.
 fn gossip(record: &LogRecord, intro: Intro) -> Option<Vec<u8>> {
     let delta = BoundedBytes::new(record.delta.encode())?;
     let gossiped = Gossiped { intro, previous: record.previous, signature: record.signature?, delta };
@@ -65,9 +101,9 @@ fn gossip(record: &LogRecord, intro: Intro) -> Option<Vec<u8>> {
 }
 
 impl<S: Store> Engine<S> {
-    /// Publishes own deltas that became durable since the last time.
+    /// Publishes the deltas that became durable since the last call.
     pub(super) fn publish(&mut self) -> Result<(), StoreError> {
-        // What another copy of this store wrote meanwhile only a peer can tell: that comes first.
+        // Another copy of this store may have written under the same id. A peer must report on that first.
         let may_tell = self.met || !self.space.planted.keeps(Rule::OwnEntryFirst);
         if self.space.is_parting() || !may_tell {
             return Ok(());
@@ -78,28 +114,41 @@ impl<S: Store> Engine<S> {
             && !self.pushes_on_streams(self.sessions.len());
         if !by_gossip {
             self.early.passed.clear();
+            self.early.unrelayed.clear();
             return Ok(());
         }
         if from >= end {
             return Ok(());
         }
         for record in self.news(from, end)? {
-            let replica = record.delta.replica;
-            let Some(head) = self.space.durable.heads.get(&replica) else { continue };
-            let intro = Intro { device: head.device, nonce: head.nonce };
-            let (durable, head) = (head.seq, SignedHead::of(&replica, head));
-            let frame = gossip(&record, intro)
-                .unwrap_or_else(|| codec::encode(&Gossip::Announce(Announcement { head, intro })));
-            self.space.stats.gossip_out += 1;
-            self.out.push_back(Output::Publish { frame });
-            if self.space.replica() == Some(replica) {
-                self.space.tell(durable);
+            self.publish_head(record.delta.replica, Some(&record));
+        }
+        for dot in core::mem::take(&mut self.early.unrelayed) {
+            if !self.space.durable.heads.contains(&dot) {
+                self.early.unrelayed.insert(dot);
+            } else if !self.space.is_void(&dot) {
+                self.publish_head(dot.replica, None);
             }
         }
         Ok(())
     }
 
-    /// What is new in a stretch of the log and was not published by anybody: own deltas, and those of others if they are few.
+    /// Publishes a delta of a replica if that is possible. Otherwise announces the replica's durable head.
+    fn publish_head(&mut self, replica: ReplicaId, record: Option<&LogRecord>) {
+        let Some(head) = self.space.durable.heads.get(&replica) else { return };
+        let intro = Intro { device: head.device, nonce: head.nonce };
+        let (durable, head) = (head.seq, SignedHead::of(&replica, head));
+        let frame = record
+            .and_then(|record| gossip(record, intro))
+            .unwrap_or_else(|| codec::encode(&Gossip::Announce(Announcement { head, intro })));
+        self.space.stats.gossip_out += 1;
+        self.out.push_back(Output::Publish { frame });
+        if self.space.replica() == Some(replica) {
+            self.space.tell(durable);
+        }
+    }
+
+    /// The unpublished deltas in a range of the log: all own ones, and those of other devices if they are few.
     fn news(&mut self, from: u64, end: u64) -> Result<Vec<LogRecord>, StoreError> {
         let (own, passed) = (self.space.replica(), &self.early.passed);
         let (mut records, mut others) = (Vec::<LogRecord>::new(), 0);
@@ -123,21 +172,131 @@ impl<S: Store> Engine<S> {
         Ok(records)
     }
 
-    /// Takes in a message and judges it. `holder` is the session of the peer that published it, if the host knows that.
-    pub(super) fn gossiped(&mut self, frame: &[u8], holder: Option<SessionId>) -> Verdict {
-        if frame.len() > GOSSIP_BYTES {
-            return Verdict::Reject;
+    /// Judges a message, or adds it to the backlog. `holder` is the session of its publisher, if the host knows that.
+    pub(super) fn gossiped(&mut self, id: GossipId, frame: &[u8], holder: Option<SessionId>) {
+        let message = Some(frame).filter(|frame| frame.len() <= GOSSIP_BYTES).map(codec::decode);
+        let verdict = match message {
+            None | Some(Err(_)) => Verdict::Reject,
+            Some(Ok(Gossip::Announce(announcement))) => {
+                // The announced delta may be in the backlog.
+                self.judge_backlog();
+                self.announced(&announcement, holder)
+            }
+            Some(Ok(Gossip::Presence(beat))) => self.heard_presence(Topic::Presence, beat),
+            Some(Ok(Gossip::Sightings(beat))) => self.heard_presence(Topic::Sightings, beat),
+            Some(Ok(Gossip::Delta(delta))) => match self.unpack_gossiped(&delta) {
+                Some(received) => {
+                    self.early.backlog.push(Unjudged { id, holder, received });
+                    if self.early.backlog.len() >= BACKLOG {
+                        self.judge_backlog();
+                    }
+                    return;
+                }
+                None => Verdict::Reject,
+            },
+        };
+        self.out.push_back(Output::Judged { id, verdict });
+    }
+
+    /// Decodes a delta, and makes the checks that need no signature.
+    fn unpack_gossiped(&self, gossiped: &Gossiped) -> Option<Received> {
+        unpack_alone(&self.space.id, gossiped).filter(
+            |Received { delta, previous, device, nonce, .. }| {
+                let starts = delta.first_seq > 1 || *previous == chain_start(&self.space.id, &delta.replica);
+                starts && self.space.counts(&delta.replica, device, nonce)
+            },
+        )
+    }
+
+    /// Verifies and applies the backlog, and emits a verdict for each of its messages.
+    pub(super) fn judge_backlog(&mut self) {
+        if self.early.backlog.is_empty() {
+            return;
         }
-        match codec::decode::<Gossip>(frame) {
-            Err(_) => Verdict::Reject,
-            Ok(Gossip::Announce(announcement)) => self.announced(&announcement, holder),
-            Ok(Gossip::Presence(beat)) => self.heard_presence(Topic::Presence, beat),
-            Ok(Gossip::Sightings(beat)) => self.heard_presence(Topic::Sightings, beat),
-            Ok(Gossip::Delta(delta)) => self.gossiped_delta(&delta, holder).unwrap_or_else(|error| {
+        let mut backlog = core::mem::take(&mut self.early.backlog);
+        let (mut lengths, mut needed) = (Vec::new(), Vec::new());
+        for chain in backlog.chunk_by_mut(Unjudged::precedes) {
+            lengths.push(chain.len());
+            let covered = if is_catch_up(chain) { chain.len() - 1 } else { 0 };
+            needed.extend(&mut chain[covered..]);
+        }
+        self.verify(needed);
+        let mut backlog = backlog.into_iter();
+        for length in lengths {
+            let mut chain: Vec<Unjudged> = backlog.by_ref().take(length).collect();
+            if is_catch_up(&chain) {
+                if self.apply_catch_up(&mut chain) {
+                    continue;
+                }
+                self.verify(chain[..length - 1].iter_mut().collect());
+            }
+            for Unjudged { id, holder, received } in chain {
+                let verdict = self.apply_gossiped(received, holder).unwrap_or_else(|error| {
+                    self.fail(error);
+                    Verdict::Ignore
+                });
+                self.out.push_back(Output::Judged { id, verdict });
+            }
+        }
+    }
+
+    /// Verifies signatures in one batch, and marks the valid ones.
+    fn verify(&self, messages: Vec<&mut Unjudged>) {
+        let signed = |message: &&mut Unjudged| {
+            let Received { delta, chain, signature, device, .. } = &message.received;
+            let hash = signed_head(&self.space.id, &delta.replica, delta.last_seq(), chain);
+            SignedHash { key: *device, hash, signature: signature.expect("a gossiped delta has a signature") }
+        };
+        let valid = self.space.identity.verify_batch(&messages.iter().map(signed).collect::<Vec<_>>());
+        messages.into_iter().zip(valid).for_each(|(message, is_valid)| message.received.vouched = is_valid);
+    }
+
+    /// Applies a whole chain under its newest signature, and judges its messages.
+    ///
+    /// Returns `false`, with the chain unchanged, if that signature is invalid or the chain cannot be applied now.
+    fn apply_catch_up(&mut self, chain: &mut Vec<Unjudged>) -> bool {
+        let Some(newest) = chain.last().filter(|newest| newest.received.vouched && self.failed.is_none())
+        else {
+            return false;
+        };
+        let (author, last) = (newest.received.device, newest.received.delta.last());
+        let (mut queue, mut messages) = (VecDeque::new(), Vec::new());
+        for Unjudged { id, mut received, .. } in chain.drain(..) {
+            messages.push((id, received.delta.last(), received.signature));
+            // An unverified signature must not reach the log. Peers would reject this device for sending a wrong one.
+            received.signature = received.signature.filter(|_| received.vouched);
+            queue.push_back(received);
+        }
+        let count = match self.space.apply_received(self.now, &mut queue, false, Some(author)) {
+            Ok(Applied::Done(count)) => count,
+            Ok(_) => {
+                let restore = |(received, (id, _, signature))| Unjudged {
+                    id,
+                    holder: None,
+                    received: Received { signature, ..received },
+                };
+                chain.extend(queue.into_iter().zip(messages).map(restore));
+                return false;
+            }
+            Err(error) => {
                 self.fail(error);
-                Verdict::Ignore
-            }),
+                0
+            }
+        };
+        self.space.stats.deltas_from_gossip += count;
+        self.space.stats.gossip_duplicates += messages.len() as u64 - count;
+        for (id, dot, _) in messages {
+            self.early.note_passed(dot);
+            let verdict = if dot == last && count > 0 { Verdict::Relay } else { Verdict::Ignore };
+            self.out.push_back(Output::Judged { id, verdict });
         }
+        if count > 1 && self.early.unrelayed.len() < PASSED {
+            self.early.unrelayed.insert(last);
+        }
+        if count > 0 {
+            self.retry_early();
+        }
+        true
     }
 
     fn announced(
@@ -163,7 +322,7 @@ impl<S: Store> Engine<S> {
         Verdict::Relay
     }
 
-    /// Asks everybody who is connected for what somebody has told of: at once, but not each time if many tell of something.
+    /// Sends a hello to every peer, to fetch an announced delta. Further requests within [`ASK_PAUSE_MS`] are delayed.
     fn ask_all(&mut self) {
         let is_first = self.asks_at <= self.now.mono_ms;
         if is_first {
@@ -178,22 +337,24 @@ impl<S: Store> Engine<S> {
         }
     }
 
-    fn gossiped_delta(
+    /// Applies one delta whose signature was checked, or keeps it until its dependencies arrive.
+    fn apply_gossiped(
         &mut self,
-        gossiped: &Gossiped,
+        mut received: Received,
         holder: Option<SessionId>,
     ) -> Result<Verdict, StoreError> {
-        let Some(mut received) = unpack_alone(&self.space.id, gossiped) else { return Ok(Verdict::Reject) };
-        let signed = self.space.vouch(&mut received);
-        let (replica, first_seq) = (received.delta.replica, received.delta.first_seq);
-        let starts = first_seq > 1 || received.previous == chain_start(&self.space.id, &replica);
-        if !signed || !starts {
+        if self.failed.is_some() {
+            return Ok(Verdict::Ignore);
+        }
+        // The author may have been removed while the message was in the backlog.
+        if !received.vouched || !self.space.vouch(&mut received) {
             return Ok(Verdict::Reject);
         }
+        let (replica, first_seq) = (received.delta.replica, received.delta.first_seq);
         let (key, bytes) = ((replica, first_seq), received.bytes.len());
         let last = received.delta.last();
         self.early.note_passed(last);
-        // What stands on all that its author had seen fits only those who have seen just that, and may never fit here.
+        // A delta that depends on a digest needs exactly its author's version vector, which this device may never have.
         let fits_few = matches!(received.delta.deps, Deps::Digest(_));
         let mut queue = VecDeque::from([received]);
         let author = queue.front().map(|received| received.device);
@@ -242,7 +403,7 @@ impl<S: Store> Engine<S> {
         }
     }
 
-    /// A verified run showed another history.
+    /// Records that a verified delta belongs to another history of its replica.
     fn forked(
         &mut self,
         replica: ReplicaId,
@@ -254,7 +415,7 @@ impl<S: Store> Engine<S> {
         }
     }
 
-    /// Applies early runs whose past has arrived.
+    /// Applies the kept deltas whose dependencies have arrived.
     pub(super) fn retry_early(&mut self) {
         let mut progress = self.space.planted.keeps(Rule::H3NoGaps) && !self.early.runs.is_empty();
         while progress {

@@ -1,6 +1,6 @@
 //! Calls for a host that carries gossip on its sync streams. They keep the cost of a write proportional to the number of devices.
 
-use crate::boundary::{GossipId, Now, Output, SessionId};
+use crate::boundary::{GossipId, Now, SessionId};
 use crate::engine::Engine;
 use crate::id::{Dot, Root};
 use crate::store::Store;
@@ -17,8 +17,7 @@ impl<S: Store> Engine<S> {
     pub fn gossiped_by_peer(&mut self, now: Now, session: SessionId, id: GossipId, frame: &[u8]) {
         self.tell_time(now);
         if self.failed.is_none() {
-            let verdict = self.gossiped(frame, Some(session));
-            self.out.push_back(Output::Judged { id, verdict });
+            self.gossiped(id, frame, Some(session));
         }
     }
 

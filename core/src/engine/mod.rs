@@ -169,6 +169,9 @@ impl<S: Store> Engine<S> {
     /// Takes in what happened. Total: whatever a peer sent, there is no error here.
     pub fn handle(&mut self, now: Now, input: Input) {
         self.tell_time(now);
+        if !matches!(input, Input::Gossiped { .. }) {
+            self.judge_backlog();
+        }
         if self.failed.is_some() {
             return;
         }
@@ -187,10 +190,7 @@ impl<S: Store> Engine<S> {
                 self.retry_early();
             }
             Input::Disconnected { session } => self.forget(session),
-            Input::Gossiped { id, frame } => {
-                let verdict = self.gossiped(&frame, None);
-                self.out.push_back(Output::Judged { id, verdict });
-            }
+            Input::Gossiped { id, frame } => self.gossiped(id, &frame, None),
             Input::Persisted { commit, result } => self.persisted(commit, result),
             Input::Tick => self.tick(),
         }
@@ -207,6 +207,7 @@ impl<S: Store> Engine<S> {
 
     /// The next thing to do for the host; drain it to `None` after every mutation.
     pub fn poll_output(&mut self) -> Option<Output> {
+        self.judge_backlog();
         if self.out.is_empty() && self.failed.is_none() {
             self.settle();
         }

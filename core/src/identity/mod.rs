@@ -1,10 +1,12 @@
-//! Who writes: device keys, and signatures over the heads of hash chains.
+//! Device keys, and signatures over the heads of hash chains.
 //!
-//! Each replica's deltas form a hash chain, and a signature on the newest link vouches for the whole run: one signature
-//! for a batch, whatever its length. Validity decides what is merged, so it must be the same everywhere: one verifier,
-//! ZIP-215 (ed25519-zebra), natively and in browsers, single and in batches. Other verifiers disagree on crafted
-//! signatures, and replicas that disagree on validity diverge.
+//! The deltas of a replica form a hash chain, so a signature on the newest delta covers all earlier ones.
+//!
+//! Replicas diverge if they disagree on a signature, and Ed25519 verifiers disagree on crafted ones. So every platform uses
+//! the ZIP-215 rules (ed25519-zebra). Under these rules, a batch and a single check accept the same signatures.
 
+#[cfg(not(target_family = "wasm"))]
+mod batch;
 #[cfg(any(test, target_family = "wasm"))]
 mod untabled;
 
@@ -21,7 +23,7 @@ use crate::id::{Chain, DeviceKey, ReplicaId, Signature, SpaceId, domain, hash};
 #[cfg(target_family = "wasm")]
 use untabled::SigningKey;
 
-/// Signs for one device and checks everybody's signatures. The simulator has a cheaper one.
+/// Signs for one device, and verifies the signatures of all devices. The simulator has a cheaper implementation.
 pub trait Identity: Send {
     /// The public key of this device.
     fn device(&self) -> DeviceKey;
@@ -31,6 +33,26 @@ pub trait Identity: Send {
 
     /// Whether `signature` is `key`'s on the hash of a message.
     fn verify(&self, key: &DeviceKey, message: &[u8; 32], signature: &Signature) -> bool;
+
+    /// Returns what [`Self::verify`] returns for each signature, in the same order. An implementation may be faster than that.
+    fn verify_batch(&self, batch: &[SignedHash]) -> Vec<bool> {
+        verify_each(self, batch)
+    }
+}
+
+/// A signature to verify.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SignedHash {
+    /// The device that is said to have signed.
+    pub key: DeviceKey,
+    /// The hash of the message.
+    pub hash: [u8; 32],
+    /// The signature.
+    pub signature: Signature,
+}
+
+fn verify_each(identity: &(impl Identity + ?Sized), batch: &[SignedHash]) -> Vec<bool> {
+    batch.iter().map(|signed| identity.verify(&signed.key, &signed.hash, &signed.signature)).collect()
 }
 
 /// A device key pair.
@@ -38,7 +60,7 @@ pub trait Identity: Send {
 pub struct Ed25519(SigningKey);
 
 impl Ed25519 {
-    /// The key pair with this secret seed: 32 bytes from the system's random source, kept where only the owner reads.
+    /// The key pair with this secret seed: 32 bytes from the system's random source. Only the owner may read them.
     pub fn from_seed(seed: [u8; 32]) -> Self {
         Self(SigningKey::from(seed))
     }
@@ -63,14 +85,25 @@ impl Identity for Ed25519 {
         VerificationKey::try_from(key.0)
             .is_ok_and(|key| key.verify(&ed25519_zebra::Signature::from(signature.0), message).is_ok())
     }
+
+    // Pages verify one by one, which keeps their download small.
+    #[cfg(not(target_family = "wasm"))]
+    fn verify_batch(&self, batch: &[SignedHash]) -> Vec<bool> {
+        // A failed batch does not show which signature is invalid.
+        if batch.len() > 1 && batch::all_valid(batch) {
+            alloc::vec![true; batch.len()]
+        } else {
+            verify_each(self, batch)
+        }
+    }
 }
 
-/// What a device signs for one of its replicas: its chain ends, or once ended, in `chain` at `seq`.
+/// The hash that a device signs to state that its replica has the chain hash `chain` at `seq`.
 pub(crate) fn signed_head(space: &SpaceId, replica: &ReplicaId, seq: u64, chain: &Chain) -> [u8; 32] {
     hash(domain::SIGNED_HEAD, &[&space.0, replica.as_bytes(), &seq.to_le_bytes(), &chain.0])
 }
 
-/// How a space began. Its hash is the name of the space, so whoever knows the name can check this.
+/// The first record of a space. Its hash is the space's id, so a device that knows the id can verify the record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Genesis {
     version: u8,
@@ -79,9 +112,9 @@ pub struct Genesis {
     policy: u8,
 }
 
-/// Whoever knows the name reads and writes; who wrote what is signed all the same.
+/// Any device that knows the id may read and write. Writes are still signed.
 const OPEN: u8 = 0;
-/// Members alone do: see [`crate::members`].
+/// Only members may read and write: see [`crate::members`].
 const CLOSED: u8 = 1;
 
 impl Genesis {
@@ -90,13 +123,13 @@ impl Genesis {
         Self::named_so(Self { version: 1, nonce, owner, policy: OPEN })
     }
 
-    /// A new closed space, which belongs to `owner`. `nonce` has to be fresh random bytes. Takes some 65,000 hashes: the name
-    /// has to say that the space is closed.
+    /// A new closed space, which belongs to `owner`. `nonce` has to be fresh random bytes. Takes about 65,000 hashes, because
+    /// the id must show that the space is closed.
     pub fn closed(owner: DeviceKey, nonce: [u8; 32]) -> Self {
         Self::named_so(Self { version: 1, nonce, owner, policy: CLOSED })
     }
 
-    /// Counts in the nonce until the name says what the space is.
+    /// Increments the nonce until the id shows the policy.
     fn named_so(mut self) -> Self {
         while !self.is_sound() {
             let [low, high, ..] = &mut self.nonce;
@@ -111,17 +144,17 @@ impl Genesis {
         self
     }
 
-    /// Whether it is what its name says.
+    /// Whether the version is known, and the id shows the policy.
     pub(crate) fn is_sound(&self) -> bool {
         self.version == 1 && self.policy <= CLOSED && self.space().is_closed() == (self.policy == CLOSED)
     }
 
-    /// Whose space it is.
+    /// The device that created the space.
     pub const fn owner(&self) -> DeviceKey {
         self.owner
     }
 
-    /// The name of the space.
+    /// The id of the space.
     pub fn space(&self) -> SpaceId {
         SpaceId(hash(domain::GENESIS, &[&self.encode()]))
     }
@@ -142,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_space_is_named_by_how_it_began() {
+    fn the_id_of_a_space_is_the_hash_of_its_genesis() {
         let genesis = Genesis::open(DeviceKey([1; 32]), [2; 32]);
         assert_eq!(Genesis::decode(&genesis.encode()), Ok(genesis.clone()));
         assert_ne!(genesis.space(), Genesis::open(DeviceKey([1; 32]), [3; 32]).space());
@@ -175,7 +208,7 @@ mod tests {
     }
 
     /// With the neutral point as key and as commitment, and zero for the rest, the equation holds for every message. Verifiers of
-    /// RFC 8032 disagree on it, and on its other encodings; ZIP-215 takes them all. Nobody is harmed but whoever has such a key.
+    /// RFC 8032 disagree on it, and on its other encodings; ZIP-215 accepts them all. Only the owner of such a key is harmed.
     #[test]
     fn crafted_signatures_are_judged_as_zip_215_says() {
         let device = Ed25519::from_seed([3; 32]);
@@ -192,15 +225,22 @@ mod tests {
             signature[32..].copy_from_slice(&rest);
             Signature(signature)
         };
-        for key in [neutral, unreduced].map(DeviceKey) {
-            for commitment in [neutral, unreduced] {
-                assert!(device.verify(&key, &[9; 32], &signed(commitment, [0; 32])));
+        let is_valid = |key, signature| {
+            let honest = SignedHash { key: device.device(), hash: [8; 32], signature: device.sign(&[8; 32]) };
+            let alone = device.verify(&key, &[9; 32], &signature);
+            assert_eq!(batch::all_valid(&[honest, SignedHash { key, hash: [9; 32], signature }]), alone);
+            alone
+        };
+        // Zero encodes a point of order four. Only a verifier that multiplies by the cofactor always accepts it.
+        for key in [neutral, unreduced, [0; 32]].map(DeviceKey) {
+            for commitment in [neutral, unreduced, [0; 32]] {
+                assert!(is_valid(key, signed(commitment, [0; 32])));
             }
-            // The order of the group is as good as zero, and would make a second signature of every one.
+            // The group order is congruent to zero. Accepting it would give every signature a second form.
             let mut order = [0; 32];
             order[..16].copy_from_slice(&0x14de_f9de_a2f7_9cd6_5812_631a_5cf5_d3ed_u128.to_le_bytes());
             order[31] = 0x10;
-            assert!(!device.verify(&key, &[9; 32], &signed(neutral, order)));
+            assert!(!is_valid(key, signed(neutral, order)));
         }
     }
 }

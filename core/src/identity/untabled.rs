@@ -1,20 +1,19 @@
-//! The signing key of modules that pages load: that of ed25519-zebra, without its table.
+//! The signing key for pages: that of ed25519-zebra, without its table.
 //!
-//! ed25519-zebra multiplies the base point with the help of a table of its multiples: 30 kB that no compression makes smaller. Here
-//! the point is multiplied as any other is, and a write of a page takes no longer for it. What remains is section 5.1.6 of RFC 8032,
-//! over the same arithmetic, in constant time. There is no chance in these signatures, so a test holds each to the one that
-//! ed25519-zebra makes.
+//! ed25519-zebra multiplies the base point with a table of its multiples, which is 30 kB and does not compress. This module
+//! multiplies it like any other point, and a write in a page is no slower. The rest is section 5.1.6 of RFC 8032, with the same
+//! arithmetic and in constant time. Signatures are deterministic, so a test compares them with those of ed25519-zebra.
 
 use curve25519_dalek::constants::ED25519_BASEPOINT_POINT;
 use curve25519_dalek::scalar::{Scalar, clamp_integer};
 use ed25519_zebra::{Signature, VerificationKeyBytes};
 use sha2::{Digest, Sha512};
 
-/// See the module page.
+/// An expanded Ed25519 key pair.
 #[derive(Clone)]
 pub(super) struct SigningKey {
     secret: Scalar,
-    /// The other half of the secret: what makes the nonce of each signature.
+    /// The second half of the expanded secret, from which each signature's nonce is derived.
     prefix: [u8; 32],
     public: [u8; 32],
 }

@@ -104,7 +104,7 @@ impl peer::MapReplica for MapReplica {
     }
 
     fn absorb(&mut self, other: &mut Self) {
-        self.host.hear(&mut other.host);
+        self.host.hear([&mut other.host]);
     }
 }
 
@@ -162,7 +162,11 @@ impl peer::CounterReplica for CounterReplica {
 
     /// Applies the other replica's published deltas, one for each commit.
     fn absorb(&mut self, other: &mut Self) {
-        self.host.hear(&mut other.host);
+        self.host.hear([&mut other.host]);
+    }
+
+    fn absorb_all(&mut self, others: &mut [Self]) {
+        self.host.hear(others.iter_mut().map(|other| &mut other.host));
     }
 
     fn value(&mut self) -> u64 {

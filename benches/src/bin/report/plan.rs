@@ -237,7 +237,7 @@ fn counter() -> Section {
                     "each increment reads and rewrites its row in memory; group commit only saves disk writes and signatures",
                 ),
                 metric("merge ms", "merge ms", Less, Figure(0.05))
-                    .why("each of the 150 published commits is verified (about 50 us) and committed"),
+                    .why("15 signatures are verified in one batch, and 150 published commits are applied"),
                 metric("merge ms", "merge ms", Less, Figure(0.05)).of(ALONE).why(
                     "each of the 15 merges reads a value that is no longer in the CPU caches",
                 ),

@@ -1,10 +1,16 @@
-//! What arrives by gossip is judged at once, and its signature is looked at once, however long it has to wait.
+//! Gossip is judged by the next poll. A signature is verified at most once, and is only stored or relayed if it was verified.
 
 use alloc::sync::Arc;
 use core::sync::atomic::{AtomicUsize, Ordering};
 
+use rejoin_testkit::properties;
+
 use super::*;
+use crate::engine::gossip::NEWS;
 use crate::id::{DeviceKey, Signature};
+use crate::identity::signed_head;
+use crate::state::Received;
+use crate::sync::message::Gossip;
 
 /// Counts what it verifies.
 struct Counting(Ed25519, Arc<AtomicUsize>);
@@ -29,7 +35,7 @@ fn gossiping(identity: Box<dyn Identity>, seed: u8) -> Engine<MemoryStore> {
     Engine::open(config, identity, MemoryStore::new(), [seed; 32]).unwrap()
 }
 
-/// Makes everything durable; what was published meanwhile, and how gossip was judged.
+/// Makes everything durable. Returns the published messages and the verdicts.
 fn drain(engine: &mut Engine<MemoryStore>) -> (Vec<Vec<u8>>, Vec<Verdict>) {
     let (mut published, mut verdicts) = (Vec::new(), Vec::new());
     while let Some(output) = engine.poll_output() {
@@ -75,7 +81,7 @@ fn a_delta_that_waits_is_verified_once() {
     assert_eq!((verdicts, rows, after - before), ([Verdict::Relay].into(), 2, 1));
 }
 
-/// A hub that is connected to many did not pass on what came to it on a stream: the others heard of it at the next hello.
+/// A hub with many peers did not forward deltas that arrived on a stream, so its peers only got them at the next hello.
 #[test]
 fn a_hub_publishes_what_came_on_a_stream_and_what_came_by_gossip_it_does_not() {
     let hub = |seed: u8| {
@@ -98,8 +104,8 @@ fn a_hub_publishes_what_came_on_a_stream_and_what_came_by_gossip_it_does_not() {
         (published.len(), verdicts, values(&next, 1)),
         (0, [Verdict::Relay].into(), [b"news".into()].into())
     );
-    // Somebody who was away is no news.
-    for n in 0..=u8::try_from(super::super::gossip::NEWS).unwrap() {
+    // A catch-up is not published.
+    for n in 0..=u8::try_from(NEWS).unwrap() {
         write(&mut pair.engines[0], n, "old");
         while let Some(output) = pair.engines[0].poll_output() {
             if let Output::Persist(commit) = output {
@@ -109,4 +115,130 @@ fn a_hub_publishes_what_came_on_a_stream_and_what_came_by_gossip_it_does_not() {
     }
     pair.meet(2, |_, _| {});
     assert_eq!((values(&pair.engines[1], 0), pair.published.len()), ([b"old".into()].into(), 0));
+}
+
+/// The messages of a writer that commits `count` rows, one at a time.
+fn chain(seed: u8, count: usize) -> Vec<Vec<u8>> {
+    let mut writer = gossiping(Box::new(Ed25519::from_seed([seed; 32])), seed);
+    writer.met = true;
+    let commit = |row| {
+        write(&mut writer, row, "value");
+        drain(&mut writer).0.remove(0)
+    };
+    (0..).take(count).map(commit).collect()
+}
+
+fn with_wrong_signature(frame: &[u8]) -> Vec<u8> {
+    let Ok(Gossip::Delta(mut gossiped)) = crate::codec::decode(frame) else { panic!("it is a delta") };
+    gossiped.signature.0[40] ^= 1;
+    crate::codec::encode(&Gossip::Delta(gossiped))
+}
+
+fn counting_reader() -> (Engine<MemoryStore>, Arc<AtomicUsize>) {
+    let verified = Arc::new(AtomicUsize::new(0));
+    let mut reader = gossiping(Box::new(Counting(Ed25519::from_seed([9; 32]), verified.clone())), 9);
+    reader.met = true;
+    (reader, verified)
+}
+
+/// Passes all messages before it drains.
+fn backlog(reader: &mut Engine<MemoryStore>, frames: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Verdict>) {
+    for (id, frame) in (0..).zip(frames) {
+        reader.handle(NOW, Input::Gossiped { id: GossipId(id), frame: frame.clone() });
+    }
+    drain(reader)
+}
+
+fn stored_signatures_are_valid(engine: &Engine<MemoryStore>) -> bool {
+    let (space, mut valid) = (&engine.space, true);
+    let read = space.read_log(0, &mut |record| {
+        let delta = &record.delta;
+        let chain = delta.chain(&space.id, &record.previous, &delta.encode());
+        let hash = signed_head(&space.id, &delta.replica, delta.last_seq(), &chain);
+        let device = space.heads.get(&delta.replica).unwrap().device;
+        valid &= record.signature.is_none_or(|signature| space.identity.verify(&device, &hash, &signature));
+        core::ops::ControlFlow::Continue(())
+    });
+    read.is_ok() && valid && engine.check().is_ok()
+}
+
+#[test]
+fn a_long_chain_costs_one_signature_and_is_announced() {
+    let mut frames = chain(1, NEWS + 1);
+    frames[2] = with_wrong_signature(&frames[2]);
+    let (mut reader, verified) = counting_reader();
+    let (published, verdicts) = backlog(&mut reader, &frames);
+    assert_eq!(verdicts, [[Verdict::Ignore; NEWS].as_slice(), &[Verdict::Relay]].concat());
+    assert_eq!((verified.load(Ordering::Relaxed), reader.stats().deltas_from_gossip), (1, NEWS as u64 + 1));
+    assert!(stored_signatures_are_valid(&reader));
+    let [announcement] = &published[..] else { panic!("{} messages", published.len()) };
+    assert!(matches!(crate::codec::decode(announcement), Ok(Gossip::Announce(_))));
+    assert_eq!(backlog(&mut counting_reader().0, &published).1, [Verdict::Relay]);
+    assert_eq!(backlog(&mut reader, &frames), (Vec::new(), [Verdict::Ignore; NEWS + 1].into()));
+}
+
+#[test]
+fn a_short_chain_and_a_chain_from_its_publisher_are_relayed() {
+    let frames = chain(1, NEWS + 1);
+    assert_eq!(
+        backlog(&mut counting_reader().0, &frames[..NEWS]),
+        (Vec::new(), [Verdict::Relay; NEWS].into())
+    );
+    let (mut reader, _) = counting_reader();
+    frames.iter().for_each(|frame| reader.gossiped_by_peer(NOW, SessionId(1), GossipId(1), frame));
+    assert_eq!(drain(&mut reader), (Vec::new(), [Verdict::Relay; NEWS + 1].into()));
+}
+
+#[test]
+fn a_signature_on_a_link_with_a_lower_seq_covers_nothing() {
+    let frames = chain(1, NEWS + 2);
+    let (mut reader, _) = counting_reader();
+    let unpack = |frame: &[u8]| match crate::codec::decode(frame) {
+        Ok(Gossip::Delta(gossiped)) => gossiped,
+        _ => panic!("it is a delta"),
+    };
+    // The second delta again, but linked to the end of the chain.
+    let (space, mut link) = (reader.space.id, unpack(&frames[1]));
+    link.previous = unpack(&frames[NEWS + 1]).previous;
+    let Received { delta, chain, .. } = crate::sync::unpack_alone(&space, &link).unwrap();
+    link.signature =
+        Ed25519::from_seed([1; 32]).sign(&signed_head(&space, &delta.replica, delta.last_seq(), &chain));
+    let mut frames: Vec<Vec<u8>> = frames[..=NEWS].iter().map(|frame| with_wrong_signature(frame)).collect();
+    frames.push(crate::codec::encode(&Gossip::Delta(link)));
+    assert_eq!(backlog(&mut reader, &frames).1[..=NEWS], [Verdict::Reject; NEWS + 1]);
+    assert_eq!(reader.stats().deltas_from_gossip, 0);
+}
+
+#[test]
+fn a_full_backlog_is_judged_before_the_host_polls() {
+    let (frame, (mut reader, _)) = (chain(1, 1).remove(0), counting_reader());
+    (0..1000).for_each(|id| reader.handle(NOW, Input::Gossiped { id: GossipId(id), frame: frame.clone() }));
+    assert_eq!((values(&reader, 0).len(), drain(&mut reader).1.len()), (1, 1000));
+}
+
+properties! {
+    fn a_backlog_accepts_only_what_a_valid_signature_covers(stretches: Vec<(u8, u8, u8, u32)>) -> bool {
+        let chains = [chain(1, 24), chain(2, 24)];
+        // Each message with its writer, its position in the chain, and whether its signature is valid.
+        let mut messages = Vec::new();
+        for (writer, start, length, damage) in stretches.into_iter().take(4) {
+            let (writer, start) = (usize::from(writer % 2), usize::from(start % 4) * 3);
+            let positions = start..start + usize::from(length % 16);
+            messages.extend(positions.map(|at| (writer, at, (damage & damage >> 7 & damage >> 3) >> at & 1 == 0)));
+        }
+        let frame = |&(writer, at, is_valid): &(usize, usize, bool)| {
+            if is_valid { chains[writer][at].clone() } else { with_wrong_signature(&chains[writer][at]) }
+        };
+        let frames: Vec<Vec<u8>> = messages.iter().map(frame).collect();
+        let [mut together, mut single] = [9, 9].map(|seed| gossiping(Box::new(Ed25519::from_seed([seed; 32])), seed));
+        let verdicts = backlog(&mut together, &frames).1;
+        frames.chunks(1).for_each(|frame| drop(backlog(&mut single, frame)));
+        let is_fair = |(verdict, message): (&Verdict, &(_, _, bool))| *verdict != if message.2 { Verdict::Reject } else { Verdict::Relay };
+        let signed = |writer| messages.iter().filter(|one| one.0 == writer && one.2).map(|one| one.1 + 1).max().unwrap_or(0);
+        verdicts.len() == frames.len()
+            && verdicts.iter().zip(&messages).all(is_fair)
+            && together.version_vector().covers(&single.version_vector())
+            && together.stats().deltas_from_gossip <= (signed(0) + signed(1)) as u64
+            && stored_signatures_are_valid(&together)
+    }
 }

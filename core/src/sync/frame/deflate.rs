@@ -3,7 +3,7 @@
 //! A general encoder spends most of its time on a search for matches in keys and values that have none. It also clears
 //! 300 kB of tables for each frame. This one works in three steps:
 //!
-//! 1. [`matches`] finds repetitions, and only samples a column that has none.
+//! 1. [`mod@matches`] finds repetitions, and only samples a column that has none.
 //! 2. The input is cut into pieces. A long stretch without matches is a piece of its own, with literals only.
 //! 3. A piece joins the block before it, unless separate codes are shorter. So a long column gets its own code.
 

@@ -6,7 +6,7 @@
 //! | deflated | kind + 128; how many bytes lie open, and how many are deflated (varints); the open bytes; a raw deflate stream (RFC 1951) of the rest |
 //!
 //! Hashes and signatures do not compress, and they would spoil the Huffman code for the rest. A message has them at its
-//! start, and that part stays *open*: uncompressed. Deltas and entries are split into [columns](column) first, which
+//! start, and that part stays *open*: uncompressed. Deltas and entries are split into [columns](mod@column) first, which
 //! makes the deflated frame a sixth shorter.
 //!
 //! Only messages that carry data may be deflated, so a greeting never starts the inflater. A frame declares its inflated
