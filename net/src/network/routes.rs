@@ -116,6 +116,11 @@ impl Hosted {
         }
     }
 
+    /// The arrivals that are waiting now.
+    pub(crate) fn waiting(&mut self) -> Vec<Arrival> {
+        (0..self.arrivals.len()).map_while(|_| self.arrivals.try_recv().ok()).collect()
+    }
+
     /// Subscribes to the space's gossipsub topic. Closed spaces have none, because any stranger could read it.
     pub(crate) fn subscribe(&self) {
         if let Some(route) = lock(&self.routes.table).spaces.get_mut(&self.space)

@@ -130,7 +130,7 @@ impl Driver {
                         break Some(done);
                     }
                 }
-                arrival = or_never(self.hosted.as_mut().map(Hosted::next)) => self.on_arrival(arrival),
+                arrival = or_never(self.hosted.as_mut().map(Hosted::next)) => self.on_arrivals(arrival),
                 outcome = commits.outcome() => {
                     let changes = outcome.0.changes.len() + outcome.1.as_ref().map_or(0, |merged| merged.rows.len());
                     if self.out.commits.finish(outcome) {
@@ -277,6 +277,18 @@ impl Driver {
             Inbox::Close(done) => return Some(done),
         }
         None
+    }
+
+    /// Handles all waiting arrivals. Adjacent gossip shares one drain, so the engine verifies it in a batch.
+    fn on_arrivals(&mut self, first: Arrival) {
+        let waiting = self.hosted.as_mut().map(Hosted::waiting).unwrap_or_default();
+        self.on_arrival(first);
+        for arrival in waiting {
+            if !matches!(arrival, Arrival::Gossip(_)) {
+                self.out.drain();
+            }
+            self.on_arrival(arrival);
+        }
     }
 
     fn on_arrival(&mut self, arrival: Arrival) {
