@@ -79,7 +79,7 @@ mod tests {
             let batch: Vec<SignedHash> = items.iter().take(6).map(damaged).collect();
             let device = Ed25519::from_seed([9; 32]);
             let single: Vec<bool> = batch.iter().map(|one| device.verify(&one.key, &one.hash, &one.signature)).collect();
-            all_valid(&batch) == !single.contains(&false) && device.verify_batch(&batch) == single
+            all_valid(&batch) != single.contains(&false) && device.verify_batch(&batch) == single
         }
     }
 
