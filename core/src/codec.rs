@@ -22,19 +22,31 @@ use crate::error::CodecError;
 /// Encodes a value of ours. Our own types always encode; a failure is a bug here, so it panics.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     // postcard pushes byte by byte: most values fit without growing.
-    let room = Vec::with_capacity(ROOM);
-    postcard::to_extend(value, room).expect("types of this crate encode into memory")
+    append(value, Vec::with_capacity(ROOM))
+}
+
+/// Encodes a value at the end of `bytes`.
+pub(crate) fn append<T: Serialize + ?Sized>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
+    postcard::to_extend(value, bytes).expect("types of this crate encode into memory")
 }
 
 const ROOM: usize = 128;
 
 /// Decodes bytes that somebody else may have written: all of them, canonical, within bounds.
-pub fn decode<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<T, CodecError> {
-    let (value, rest) = postcard::take_from_bytes::<T>(bytes).map_err(|_| CodecError::Malformed)?;
-    if !rest.is_empty() || !encodes_to(&value, bytes) {
-        return Err(CodecError::NotCanonical);
+pub fn decode<T: DeserializeOwned + Serialize>(mut bytes: &[u8]) -> Result<T, CodecError> {
+    let value = take(&mut bytes)?;
+    if bytes.is_empty() { Ok(value) } else { Err(CodecError::NotCanonical) }
+}
+
+/// Like [`decode`] for a value at the front of `rest`.
+pub(crate) fn take<T: DeserializeOwned + Serialize>(rest: &mut &[u8]) -> Result<T, CodecError> {
+    let (value, after) = postcard::take_from_bytes::<T>(rest).map_err(|_| CodecError::Malformed)?;
+    let bytes = core::mem::replace(rest, after);
+    if encodes_to(&value, &bytes[..bytes.len() - after.len()]) {
+        Ok(value)
+    } else {
+        Err(CodecError::NotCanonical)
     }
-    Ok(value)
 }
 
 /// Whether a value encodes to exactly these bytes, found out without encoding it into memory.

@@ -48,6 +48,7 @@ pub(crate) mod domain {
 }
 
 /// BLAKE3 over a domain and parts. The domain is length-prefixed; callers make their parts self-delimiting.
+#[inline]
 pub(crate) fn hash(domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     #[allow(clippy::cast_possible_truncation, reason = "domains are short constants")]
     let length = [domain.len() as u8];
@@ -205,8 +206,23 @@ impl SpaceId {
 }
 
 /// One replica of a space: a uuid (version 8) made from a device key, the space and a nonce.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct ReplicaId(Uuid);
+
+/// The order of the bytes. One comparison of numbers is faster than a call of `memcmp`.
+impl Ord for ReplicaId {
+    #[inline]
+    fn cmp(&self, other: &Self) -> core::cmp::Ordering {
+        self.0.as_u128().cmp(&other.0.as_u128())
+    }
+}
+
+impl PartialOrd for ReplicaId {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<core::cmp::Ordering> {
+        Some(self.cmp(other))
+    }
+}
 
 impl ReplicaId {
     /// The id that `device` has in `space` under `nonce`. Version and variant bits are part of the id, so they are set
@@ -281,6 +297,7 @@ impl Dot {
     }
 
     /// 24 bytes in comparison order: replica, then seq as big endian.
+    #[inline]
     pub fn to_bytes(self) -> [u8; 24] {
         let mut out = [0; 24];
         out[..16].copy_from_slice(self.replica.as_bytes());

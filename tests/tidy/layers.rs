@@ -19,6 +19,10 @@ const LAYERS: &[&[&str]] = &[
     &["crdt", "tree", "store"],
     &["boundary", "laws"],
     &["state"],
+    &["derived"],
+    &["replica"],
+    &["fork"],
+    &["membership", "snapshot", "inspect"],
     &["sync"],
     &["engine", "members"],
 ];
@@ -27,6 +31,7 @@ const LAYERS: &[&[&str]] = &[
 const BANS: &[(&str, &str, &str)] = &[
     ("tree", "crdt", "the tree hashes rows and knows no data type"),
     ("state", "crdt", "a space keeps rows and knows no data type"),
+    ("replica", "crdt", "a space keeps rows and knows no data type"),
     ("sync", "crdt", "sync moves dots and bytes and knows no data type"),
     ("store", "crdt", "a store keeps rows and knows no data type"),
     ("store", "tree", "a store keeps what it is given; the engine keeps the tree beside it"),

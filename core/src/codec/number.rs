@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use crate::error::CodecError;
 
 /// Appends a number.
+#[inline]
 pub(crate) fn push(bytes: &mut Vec<u8>, mut number: u64) {
     while number >= 0x80 {
         bytes.push(number.to_le_bytes()[0] | 0x80);
@@ -13,7 +14,15 @@ pub(crate) fn push(bytes: &mut Vec<u8>, mut number: u64) {
     bytes.push(number.to_le_bytes()[0]);
 }
 
+/// Appends the length of a slice, then the slice.
+#[inline]
+pub(crate) fn push_sized(bytes: &mut Vec<u8>, slice: &[u8]) {
+    push(bytes, slice.len() as u64);
+    bytes.extend_from_slice(slice);
+}
+
 /// Takes a number off the front that [`push`] wrote, and no other form of it.
+#[inline]
 pub(crate) fn take(bytes: &mut &[u8]) -> Result<u64, CodecError> {
     match bytes.split_first() {
         // Most numbers are short.
@@ -45,6 +54,7 @@ fn take_long(bytes: &mut &[u8]) -> Result<u64, CodecError> {
 }
 
 /// The same for a length that has to be in memory.
+#[inline]
 pub(crate) fn take_length(bytes: &mut &[u8]) -> Result<usize, CodecError> {
     usize::try_from(take(bytes)?).map_err(|_| CodecError::Malformed)
 }

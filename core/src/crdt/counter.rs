@@ -28,14 +28,13 @@
 //!   the note are hidden up to the amount noted. To set a counter to zero, reset it; clear it to get rid of it.
 
 use alloc::collections::BTreeMap;
-use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
 use super::view::view;
 use super::{Keys, Standalone, once, view as rows_of};
-use crate::codec;
+use crate::codec::number;
 use crate::id::ReplicaId;
 use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows};
 
@@ -60,8 +59,9 @@ impl GCounterView {
         if n == 0 {
             return Ok(());
         }
-        let key = total_row(&self.0, &rows.author())?;
-        let own: u64 = own_total(&rows.entries(&key)?, &rows.author()).unwrap_or(0);
+        let (author, mut own) = (rows.author(), 0_u64);
+        let key = total_row(&self.0, &author)?;
+        rows.peek(&key, &mut |entries| own = own_total(entries, &author).unwrap_or(0))?;
         let total = own.checked_add(n).ok_or(DataError::CounterFull)?;
         rows.put(key, payload(&total))
     }
@@ -91,6 +91,30 @@ impl Totals {
     }
 }
 
+/// A running total in a payload. Each increment reads one, so this avoids serde.
+pub(super) trait Total: Sized {
+    fn take(rest: &mut &[u8]) -> Option<Self>;
+
+    #[inline]
+    fn decode(mut payload: &[u8]) -> Option<Self> {
+        Self::take(&mut payload).filter(|_| payload.is_empty())
+    }
+}
+
+impl Total for u64 {
+    #[inline]
+    fn take(rest: &mut &[u8]) -> Option<Self> {
+        number::take(rest).ok()
+    }
+}
+
+impl Total for Totals {
+    #[inline]
+    fn take(rest: &mut &[u8]) -> Option<Self> {
+        Some(Self { up: u64::take(rest)?, down: u64::take(rest)? })
+    }
+}
+
 /// One replica's part of a counter.
 #[derive(Clone, Copy, Debug, Default)]
 struct Part {
@@ -116,9 +140,10 @@ impl PnCounterView {
         }
         let author = rows.author();
         let key = total_row(&self.0, &author)?;
-        let own = own_total(&rows.entries(&key)?, &author).unwrap_or_default();
+        let mut total = Totals::default();
+        rows.peek(&key, &mut |entries| total = own_total(entries, &author).unwrap_or_default())?;
         // After a clear the own total may be gone and a reset's note still there: what is counted from here on must show.
-        let mut total = noted(&rows.entries(&reset_row(&self.0, &author)?)?).max(own);
+        rows.peek(&reset_row(&self.0, &author)?, &mut |entries| total = noted(entries).max(total))?;
         let side = if n > 0 { &mut total.up } else { &mut total.down };
         *side = side.checked_add(n.unsigned_abs()).ok_or(DataError::CounterFull)?;
         rows.put(key, payload(&total))
@@ -190,14 +215,14 @@ impl PnCounter {
     }
 }
 
+#[inline]
 pub(super) fn total_row(object: &Object, replica: &ReplicaId) -> Result<RowKey, DataError> {
     Ok(object.row(replica.as_bytes())?)
 }
 
+#[inline]
 pub(super) fn reset_row(object: &Object, replica: &ReplicaId) -> Result<RowKey, DataError> {
-    let mut element = Vec::from(*replica.as_bytes());
-    element.push(0);
-    Ok(object.row(&element)?)
+    Ok(object.row_of_parts(replica.as_bytes(), &[0])?)
 }
 
 pub(super) fn replica_of(element: &[u8]) -> Option<ReplicaId> {
@@ -205,22 +230,22 @@ pub(super) fn replica_of(element: &[u8]) -> Option<ReplicaId> {
 }
 
 pub(super) fn payload<T: Serialize>(totals: &T) -> Payload {
-    Payload::new(codec::encode(totals)).expect("two varints are within the limit of a payload")
+    let mut room = [0; 20];
+    let bytes = postcard::to_slice(totals, &mut room).ok();
+    bytes.and_then(|bytes| Payload::from_slice(bytes)).expect("totals are at most two varints")
 }
 
 /// The total that `replica` itself wrote last. More than one entry of its own means a fork; the newest is its total.
-pub(super) fn own_total<T: Serialize + for<'de> Deserialize<'de>>(
-    entries: &[Entry],
-    replica: &ReplicaId,
-) -> Option<T> {
+#[inline]
+pub(super) fn own_total<T: Total>(entries: &[Entry], replica: &ReplicaId) -> Option<T> {
     let own = entries.iter().filter(|entry| entry.dot.replica == *replica);
-    let decoded = own.filter_map(|entry| Some((entry.rank(), codec::decode(&entry.payload).ok()?)));
+    let decoded = own.filter_map(|entry| Some((entry.rank(), T::decode(&entry.payload)?)));
     decoded.max_by_key(|(rank, _)| *rank).map(|(_, total)| total)
 }
 
 /// What resets have seen: the larger of each, since the one that saw more saw all that the other saw.
 pub(super) fn noted(entries: &[Entry]) -> Totals {
-    let decoded = entries.iter().filter_map(|entry| codec::decode::<Totals>(&entry.payload).ok());
+    let decoded = entries.iter().filter_map(|entry| Totals::decode(&entry.payload));
     decoded.fold(Totals::default(), Totals::max)
 }
 

@@ -7,8 +7,9 @@ use core::ops::ControlFlow;
 use core::time::Duration;
 
 use crate::error::KeyError;
+use crate::limits::KEY_BYTES;
 use crate::row::{DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, WriteRows};
-use crate::value::{Value, ValueError, encode_element};
+use crate::value::{Value, ValueError, encode_element, flat};
 
 /// A view over one object. With it a type of your own gets a [`Standalone`](super::Standalone) value for nothing.
 pub trait View: Sized {
@@ -115,8 +116,12 @@ pub(super) fn clear<W: WriteRows>(object: &Object, rows: &mut W) -> Result<(), W
 }
 
 /// The row of a key or element.
+#[inline]
 pub(super) fn row_of(object: &Object, element: &Value) -> Result<RowKey, DataError> {
-    Ok(object.row(&encode_element(element)?)?)
+    match flat(element).filter(|(_, content)| content.len() < KEY_BYTES) {
+        Some((tag, content)) => Ok(object.row_of_parts(&[tag], content)?),
+        None => Ok(object.row(&encode_element(element)?)?),
+    }
 }
 
 /// The row that holds a key in any of its [spellings](Value::spellings), or else the row of this spelling.
@@ -150,8 +155,16 @@ pub(super) fn only_row(object: &Object) -> RowKey {
 }
 
 /// A value as a payload.
+#[inline]
 pub(super) fn payload_of(value: &Value) -> Result<Payload, DataError> {
-    Ok(Payload::new(value.encode()?).expect("an encoded value is within the limit of a payload"))
+    // Below 128 bytes, the length is one byte.
+    let short =
+        flat(value).and_then(|(tag, content)| Some((tag, i8::try_from(content.len()).ok()?, content)));
+    let payload = match short {
+        Some((tag, length, content)) => Payload::join(&[&[tag, length.cast_unsigned()], content]),
+        None => Payload::from_slice(&value.encode()?),
+    };
+    Ok(payload.expect("an encoded value is within the limit of a payload"))
 }
 
 /// The payload of a row that is written now and is shown for so long.

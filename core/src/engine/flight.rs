@@ -4,7 +4,7 @@ use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::boundary::Input;
-use crate::codec::number::{apart, difference};
+use crate::codec::number::{self, apart, difference};
 use crate::engine::Engine;
 use crate::limits::{FLIGHT_CHANGES, FLIGHT_INPUTS};
 use crate::recording::{Happened, Recording, What};
@@ -46,8 +46,10 @@ impl Leg {
     fn push(&mut self, happened: Happened) {
         let Happened { at, changes, .. } = happened;
         let (later, more) = (difference(self.at, at), difference(self.changes, changes));
-        let told = Happened { at: later, changes: more, ..happened };
-        self.packed = postcard::to_extend(&told, take(&mut self.packed)).expect("memory takes everything");
+        // Each write passes here, so postcard's form is written by hand.
+        for field in [later, happened.what as u64, happened.session, happened.bytes, more] {
+            number::push(&mut self.packed, field);
+        }
         (self.at, self.changes, self.count) = (at, changes, self.count + 1);
     }
 
@@ -82,7 +84,7 @@ pub(super) fn words(input: &Input) -> Option<(What, u64, u64)> {
 
 impl<S: Store> Engine<S> {
     pub(super) fn fly(&mut self, (what, session, bytes): (What, u64, u64)) {
-        let (at, changes) = (self.now.mono_ms, self.space.arrivals());
+        let (at, changes) = (self.now.mono_ms, self.space.log.bounds.next);
         self.flight.note(Happened { at, what, session, bytes, changes });
     }
 }
@@ -92,7 +94,7 @@ impl<S: Store + Clone> Engine<S> {
     /// [`crate::recording`].
     pub fn recording(&mut self) -> Result<Recording, StoreError> {
         let (mut recording, arrivals) =
-            self.moment()?.record(FLIGHT_CHANGES, &|delta| self.space.is_void(&delta.last()))?;
+            self.moment()?.record(FLIGHT_CHANGES, &|delta| self.space.is_revoked(&delta.last()))?;
         recording.happened = self.flight.all();
         let start = recording.happened.first().map_or(0, |first| first.at);
         for happened in &mut recording.happened {

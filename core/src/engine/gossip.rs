@@ -23,7 +23,8 @@ use crate::identity::{SignedHash, signed_head};
 use crate::limits::GOSSIP_BYTES;
 use crate::planted::Rule;
 use crate::row::{Deps, chain_start};
-use crate::state::{Applied, LogRecord, Received, SignedHead, Tags};
+use crate::state::{Applied, Received, SignedHead, Tags};
+use crate::store::log::LogRecord;
 use crate::store::{Store, StoreError};
 use crate::sync::message::{Announcement, Gossip, Gossiped, Intro};
 use crate::sync::unpack_alone;
@@ -105,7 +106,7 @@ impl<S: Store> Engine<S> {
     pub(super) fn publish(&mut self) -> Result<(), StoreError> {
         // Another copy of this store may have written under the same id. A peer must report on that first.
         let may_tell = self.met || !self.space.planted.keeps(Rule::OwnEntryFirst);
-        if self.space.is_parting() || !may_tell {
+        if self.space.is_sending_paused() || !may_tell {
             return Ok(());
         }
         let (from, end) = (self.published, self.space.durable.log.next);
@@ -126,7 +127,7 @@ impl<S: Store> Engine<S> {
         for dot in core::mem::take(&mut self.early.unrelayed) {
             if !self.space.durable.heads.contains(&dot) {
                 self.early.unrelayed.insert(dot);
-            } else if !self.space.is_void(&dot) {
+            } else if !self.space.is_revoked(&dot) {
                 self.publish_head(dot.replica, None);
             }
         }
@@ -144,7 +145,7 @@ impl<S: Store> Engine<S> {
         self.space.stats.gossip_out += 1;
         self.out.push_back(Output::Publish { frame });
         if self.space.replica() == Some(replica) {
-            self.space.tell(durable);
+            self.space.mark_published(durable);
         }
     }
 
@@ -167,7 +168,7 @@ impl<S: Store> Engine<S> {
         early.passed.retain(|dot| !space.durable.heads.contains(dot));
         records.retain(|record| {
             let replica = record.delta.replica;
-            own == Some(replica) || (others <= NEWS && !space.is_void(&record.delta.last()))
+            own == Some(replica) || (others <= NEWS && !space.is_revoked(&record.delta.last()))
         });
         Ok(records)
     }
@@ -203,7 +204,7 @@ impl<S: Store> Engine<S> {
         unpack_alone(&self.space.id, gossiped).filter(
             |Received { delta, previous, device, nonce, .. }| {
                 let starts = delta.first_seq > 1 || *previous == chain_start(&self.space.id, &delta.replica);
-                starts && self.space.counts(&delta.replica, device, nonce)
+                starts && self.space.permissions.is_granted(device, nonce)
             },
         )
     }
@@ -306,7 +307,7 @@ impl<S: Store> Engine<S> {
     ) -> Verdict {
         let message = signed_head(&self.space.id, &head.replica, head.seq, &head.chain);
         let own = ReplicaId::derive(&intro.device, &self.space.id, &intro.nonce) == head.replica;
-        let counts = own && self.space.counts(&head.replica, &intro.device, &intro.nonce);
+        let counts = own && self.space.permissions.is_granted(&intro.device, &intro.nonce);
         if !counts || !self.space.identity.verify(&intro.device, &message, &head.signature) {
             return Verdict::Reject;
         }
@@ -410,7 +411,7 @@ impl<S: Store> Engine<S> {
         proof: Option<Box<(SignedHead, Tags)>>,
     ) -> Result<(), StoreError> {
         match proof {
-            Some(proof) => self.space.heed_fork(&proof.0, &proof.1),
+            Some(proof) => self.space.check_forked_head(&proof.0, &proof.1),
             None => self.space.mark_forked(replica),
         }
     }

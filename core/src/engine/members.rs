@@ -8,8 +8,8 @@ use crate::row::RowKey;
 use crate::store::{Store, StoreError};
 
 impl<S: Store> Engine<S> {
-    /// Sets whose writes count in a closed space: see [`crate::members`]. Before this call, none count. An open space ignores it.
-    /// Where a writer ends who did not before, streams end as well: what is on its way on them may be of before.
+    /// Sets who may write in a closed space: see [`crate::members`]. Before this call, no device may. An open space ignores it.
+    /// A new removal ends all streams, because the data on them may predate it.
     pub fn admit(&mut self, writers: Writers) {
         if !self.space.id.is_closed() || self.failed.is_some() {
             return;
@@ -41,9 +41,7 @@ impl<S: Store> Engine<S> {
         deletes: bool,
     ) -> Result<(usize, Option<Dot>), WriteError> {
         self.tell_time(now);
-        if let Some(error) = &self.failed {
-            return Err(WriteError::Store(error.clone()));
-        }
+        self.health()?;
         self.space.adopt_writes(device, deletes)
     }
 
@@ -52,7 +50,7 @@ impl<S: Store> Engine<S> {
         self.space.adoptable(device)
     }
 
-    /// What [`Members::remove`](crate::members::Members::remove) needs to know: how much of everybody is here.
+    /// What [`Members::remove`](crate::members::Members::remove) needs to know: the last known dot of each id.
     pub fn written(&self) -> Written {
         self.space.written()
     }
@@ -74,6 +72,6 @@ impl<S: Store> Engine<S> {
 
     /// Whether changes of a member wait because they exceed its quota.
     pub fn exceeds_quota(&self, device: DeviceKey) -> bool {
-        self.space.quota(Some(device)).is_some_and(|quota| quota.is_exceeded)
+        self.space.permissions.quota(Some(device)).is_some_and(|quota| quota.is_exceeded)
     }
 }

@@ -3,16 +3,14 @@
 //! It owns the state over a [`Store`], the open sessions and what arrived by gossip too early. See
 //! [`crate::boundary`] for the contract with its host, and `examples/sans_io.rs` for two engines driven by hand.
 
-mod causal;
+mod derived;
 mod expiring;
-mod feed;
 mod flight;
-mod forks;
 mod gossip;
-mod index;
+mod inspect;
 mod members;
 mod mesh;
-mod pasts;
+mod outcome;
 mod presence;
 mod replay;
 #[cfg(test)]
@@ -28,21 +26,23 @@ use crate::boundary::Role::Initiator;
 pub use crate::boundary::{
     Config, Event, GossipId, Input, Now, Output, Push, Reason, Role, SessionId, Stats, Traffic, Verdict,
 };
-use crate::clock::{Timestamp, VersionVector};
+use crate::clock::VersionVector;
 use crate::crdt::Counters;
 use crate::id::{Dot, ReplicaId, Root, SpaceId};
 use crate::identity::Identity;
+pub use crate::inspect::Moment;
 use crate::limits::FRAME_BYTES;
 pub use crate::planted::{Planted, Rule};
 use crate::recording::What;
+pub use crate::replica::quota_bytes;
+pub use crate::replica::{OpenError, ReadError, Reader, Snapshot, Transaction, WriteError};
+use crate::replica::{RemovalPermit, Space};
 pub use crate::row::Undone;
 use crate::row::{Entry, RowKey};
-pub use crate::state::quota::quota_bytes;
-pub use crate::state::{
-    Arrived, Moment, OpenError, ReadError, Reader, RecentRows, Snapshot, Transaction, WriteError, Writers,
-    Written, arrived,
-};
-use crate::state::{Leave, Space};
+pub use crate::state::log::{Arrived, arrived};
+pub use crate::state::recent::RecentRows;
+use crate::state::stage;
+pub use crate::state::{Writers, Written};
 use crate::store::{Commit, Merged, Store, StoreError};
 use crate::sync::message::Message;
 use crate::sync::{self, Context, Download, End, Session};
@@ -156,9 +156,7 @@ impl<S: Store> Engine<S> {
         write: impl FnOnce(&mut Space<S>) -> Result<(T, Option<Dot>), E>,
     ) -> Result<(T, Option<Dot>), E> {
         self.tell_time(now);
-        if let Some(error) = &self.failed {
-            return Err(WriteError::Store(error.clone()).into());
-        }
+        self.health().map_err(WriteError::Store)?;
         let written = write(&mut self.space);
         if written.as_ref().is_ok_and(|(_, dot)| dot.is_some()) {
             self.fly((What::Wrote, 0, 0));
@@ -247,7 +245,7 @@ impl<S: Store> Engine<S> {
     where
         S: Clone,
     {
-        self.space.snapshot(now.wall_ms)
+        Snapshot { overlay: self.space.overlay.clone(), wall_ms: now.wall_ms }
     }
 
     /// The durable state at this moment, for an [image](crate::image) or to be checked. Costs a handle on the store, and the
@@ -256,12 +254,13 @@ impl<S: Store> Engine<S> {
     where
         S: Clone,
     {
-        self.space.moment(self.config.leaf_dots)
+        let (root, leaf_dots) = (self.root()?, self.config.leaf_dots);
+        Ok(Moment { space: self.space.id, store: self.space.overlay.store().clone(), root, leaf_dots })
     }
 
     /// Visits every live row in memory, in key order. Those that have expired are among them: they are part of the root.
     pub fn visit_rows(&self, visit: &mut dyn FnMut(&RowKey, &[Entry])) -> Result<(), StoreError> {
-        self.space.overlay.scan_rows(&[], &[], &mut |key, entries| {
+        self.space.overlay.scan_rows(&[], &[], false, &mut |key, entries| {
             visit(key, entries);
             core::ops::ControlFlow::Continue(())
         })
@@ -270,19 +269,6 @@ impl<S: Store> Engine<S> {
     /// What memory has seen.
     pub fn version_vector(&self) -> VersionVector {
         self.space.heads.vector()
-    }
-
-    /// How many dots of this device, under whatever ids it ever wrote here, lie beyond a vector.
-    pub fn own_beyond(&self, known: &VersionVector) -> u64 {
-        let device = self.space.identity.device();
-        let own = self.space.heads.iter().filter(|(_, head)| head.device == device);
-        own.map(|(replica, head)| head.seq.saturating_sub(known.seq(replica))).fold(0, u64::saturating_add)
-    }
-
-    /// When the oldest of them that is durable was made, in milliseconds since 1970 by this device's clock. `None` when there is none,
-    /// or none that the log still has.
-    pub fn own_beyond_since(&self, known: &VersionVector) -> Result<Option<u64>, StoreError> {
-        Ok(self.space.own_beyond_since(known)?.map(Timestamp::millis))
     }
 
     /// What is durable.
@@ -302,12 +288,12 @@ impl<S: Store> Engine<S> {
 
     /// Dots of entries that an unfinished bulk sync has fetched; invisible to reads.
     pub fn staged(&self) -> Result<Vec<Dot>, StoreError> {
-        self.space.staged(usize::MAX)
+        stage::dots(&self.space.overlay, usize::MAX)
     }
 
     /// The app has seen [what was held](Event::Held): the next bulk that removes much passes.
     pub fn allow_removals(&mut self) {
-        self.space.leave = Leave::Given;
+        self.space.intake.permit = RemovalPermit::Given;
         for session in self.sessions.values_mut() {
             if session.receiver.release() {
                 session.schedule.hello_soon(self.now, 0);
@@ -359,7 +345,7 @@ impl<S: Store> Engine<S> {
 
     /// An upper bound of the bytes that wait for the next commit.
     pub const fn gathered_bytes(&self) -> usize {
-        self.space.overlay.dirty_bytes()
+        self.space.overlay.changes().bytes()
     }
 
     /// The number of the commit with which all that is in memory now will be durable; `None` when it is.
@@ -461,18 +447,14 @@ impl<S: Store> Engine<S> {
                     Err(error) => self.fail(error),
                 }
                 self.retry_early();
-                if core::mem::take(&mut self.space.dropped_meanwhile) {
+                if core::mem::take(&mut self.space.intake.has_dropped) {
                     self.sessions.values_mut().for_each(|session| session.schedule.report_drop(self.now));
                 }
                 return;
             }
-            Err(error) => match self.space.leave_merge_out() {
+            Err(error) => match self.space.failed(error) {
                 Ok(Some(commit)) => return self.go_on_without_merge(commit),
-                Ok(None) => {
-                    if let Err(error) = self.space.revert(error) {
-                        return self.fail(error);
-                    }
-                }
+                Ok(None) => {}
                 Err(error) => return self.fail(error),
             },
         }
@@ -520,7 +502,7 @@ impl<S: Store> Engine<S> {
     /// Lets everything go on that can: sessions, then the next commit, then gossip.
     fn settle(&mut self) {
         let ids: Vec<SessionId> = self.sessions.keys().copied().collect();
-        if self.space.take_renamed() {
+        if core::mem::take(&mut self.space.commits.restarts_sessions) {
             self.early.clear();
             for id in &ids {
                 self.with_session(*id, &mut |session, cx| {
@@ -532,7 +514,7 @@ impl<S: Store> Engine<S> {
         for id in ids {
             self.with_session(id, &mut Session::advance);
         }
-        if let Err(error) = self.publish().and_then(|()| self.heed_expiry()) {
+        if let Err(error) = self.publish().and_then(|()| self.report_expired()) {
             self.fail(error);
         }
         self.heed_presence();
@@ -548,6 +530,12 @@ impl<S: Store> Engine<S> {
         }
         let events = core::mem::take(&mut self.space.events);
         self.out.extend(events.into_iter().map(Output::Event));
+    }
+
+    /// The error that has stopped this engine, if any.
+    #[inline]
+    fn health(&self) -> Result<(), StoreError> {
+        self.failed.as_ref().map_or(Ok(()), |error| Err(error.clone()))
     }
 
     /// The store cannot be read: says so once and stops.

@@ -10,8 +10,10 @@ use crate::boundary::Verdict;
 use crate::codec::{self, BoundedVec};
 use crate::id::{Chain, SpaceId};
 use crate::identity::Ed25519;
+use crate::replica::WriteError;
 use crate::row::{Kind, Object, Payload, ReadRows, WriteRows};
-use crate::state::{Applied, Head, LogRecord, Received, WriteError};
+use crate::state::{Applied, Head, Received};
+use crate::store::log::LogRecord;
 use crate::store::{self, Commit, MemoryStore, Store};
 use crate::sync::frame::{self, Table};
 use crate::sync::message::{HelloVector, Message, Previous, VectorEntry, YouWere};
@@ -297,7 +299,7 @@ fn tracking_of_unpublished_deltas_is_bounded() {
     for number in 0..200 {
         write(&mut pair.engines[0], number, "alone");
         pair.drain(0);
-        assert!(pair.engines[0].space.untold_deltas() <= crate::limits::UNTOLD_DELTAS);
+        assert!(pair.engines[0].space.own.published.unpublished().len() <= crate::limits::UNTOLD_DELTAS);
     }
     pair.meet(1, |_, _| {});
     pair.check_same();

@@ -1,15 +1,13 @@
-//! Own transactions taken back, and done again.
-//!
-//! Which ones are kept, and what becomes of them, says the module `state::undo`; what is written back, `crdt::undo`.
+//! The API for undo and redo. `derived/undo.rs` keeps the stack, and `crdt/undo.rs` says what an undo writes.
 
 use alloc::vec::Vec;
 
 use crate::boundary::Now;
 use crate::crdt::take_back;
+use crate::derived::undo::Direction;
 use crate::engine::{Engine, Transaction, Undone, WriteError};
 use crate::id::Dot;
 use crate::row::RowKey;
-use crate::state::Way;
 use crate::store::{Store, StoreError};
 
 /// Reverts the edits of text in one undo step, and adds the outcome to the counts.
@@ -19,38 +17,35 @@ pub type RevertText<'a, S> =
     &'a dyn Fn(&mut Transaction<'_, S>, &[RowKey], &mut Undone) -> Result<(), WriteError>;
 
 impl<S: Store> Engine<S> {
-    /// Keeps so many own transactions from now on, to be taken back: also after the store was closed. 0, as at first,
-    /// keeps none and forgets those that are kept. They are at most [`crate::limits::UNDO_BYTES`]; the oldest go first.
-    /// Durable with the next commit.
+    /// Keeps up to `limit` local transactions for undo, also across restarts. 0, the default, drops those that are kept.
+    /// They take at most [`crate::limits::UNDO_BYTES`], and the oldest are dropped first. Durable with the next commit.
     pub fn keep_undo(&mut self, limit: u32) -> Result<(), StoreError> {
-        if let Some(error) = &self.failed {
-            return Err(error.clone());
-        }
-        self.space.keep_undo(limit);
+        self.health()?;
+        self.space.undo.set_limit(&mut self.space.overlay, limit);
         Ok(())
     }
 
-    /// How many own transactions are kept at most.
+    /// The limit that [`Engine::keep_undo`] has set.
     pub const fn undo_limit(&self) -> u32 {
-        self.space.undo_limit()
+        self.space.undo.limit
     }
 
-    /// How many own transactions can be taken back, and how many of those done again.
+    /// The number of transactions that can be undone, and of those that can be redone.
     pub fn undo_depth(&self) -> (usize, usize) {
-        self.space.undo_depth()
+        self.space.undo.depth()
     }
 
-    /// Takes back the newest own transaction that was not taken back: an own transaction like any other, but that it can be
-    /// taken back only by [`Engine::redo`]. `None` when none is kept. One of which nothing could be taken back is done with all
-    /// the same: [`Undone::rows`] is 0 then, and the next undo looks at the one before it.
+    /// Reverts the newest local transaction with a new one, which only [`Engine::redo`] can revert. `None` if none is kept.
+    ///
+    /// If no row can be reverted, [`Undone::rows`] is 0, and the next undo goes on with the transaction before.
     pub fn undo(&mut self, now: Now) -> Result<(Option<Undone>, Option<Dot>), WriteError> {
-        self.turn(now, Way::Back, None)
+        self.revert(now, Direction::Undo, None)
     }
 
-    /// Does again what the last [`Engine::undo`] took back, by the same rule: where nobody has written since. Any other own
-    /// transaction makes an end of that.
+    /// Repeats what the last [`Engine::undo`] has reverted, in rows that have not changed since. Any other local transaction
+    /// drops what could be redone.
     pub fn redo(&mut self, now: Now) -> Result<(Option<Undone>, Option<Dot>), WriteError> {
-        self.turn(now, Way::Again, None)
+        self.revert(now, Direction::Redo, None)
     }
 
     /// Like [`Engine::undo`], and reverts edits of text too.
@@ -59,7 +54,7 @@ impl<S: Store> Engine<S> {
         now: Now,
         text: RevertText<'_, S>,
     ) -> Result<(Option<Undone>, Option<Dot>), WriteError> {
-        self.turn(now, Way::Back, Some(text))
+        self.revert(now, Direction::Undo, Some(text))
     }
 
     /// Like [`Engine::redo`], and repeats edits of text too.
@@ -68,42 +63,44 @@ impl<S: Store> Engine<S> {
         now: Now,
         text: RevertText<'_, S>,
     ) -> Result<(Option<Undone>, Option<Dot>), WriteError> {
-        self.turn(now, Way::Again, Some(text))
+        self.revert(now, Direction::Redo, Some(text))
     }
 
     /// Makes the next edit of text begin a new undo step, even without a pause.
     pub const fn end_undo_step(&mut self) {
-        self.space.end_undo_step();
+        self.space.undo.end_step();
     }
 
-    /// Runs a transaction as [`Engine::write`] does, for work that no person did: an undo goes past it, and a redo is as it was.
+    /// Like [`Engine::write`] for automatic work. Undo and redo ignore the transaction.
     pub fn write_unnoted<T, E: From<WriteError>>(
         &mut self,
         now: Now,
         write: impl FnOnce(&mut Transaction<'_, S>) -> Result<T, E>,
     ) -> Result<(T, Option<Dot>), E> {
-        self.write_by(now, |space| space.unnoted(|space| space.transact(now, write)))
+        self.write_by(now, |space| space.without_undo(|space| space.transact(now, write)))
     }
 
-    fn turn(
+    fn revert(
         &mut self,
         now: Now,
-        way: Way,
+        direction: Direction,
         text: Option<RevertText<'_, S>>,
     ) -> Result<(Option<Undone>, Option<Dot>), WriteError> {
         self.tell_time(now);
-        if let Some(error) = &self.failed {
-            return Err(WriteError::Store(error.clone()));
-        }
-        self.space.turn(now, way, |transaction, act| {
-            let mut undone = take_back(transaction, act)?;
+        self.health()?;
+        let space = &mut self.space;
+        let Some(act) = space.undo.begin_revert(&space.overlay, direction)? else { return Ok((None, None)) };
+        let result = space.transact(now, |transaction| {
+            let mut undone = take_back(transaction, &act)?;
             let edits: Vec<RowKey> =
                 act.rows.iter().filter(|did| did.is_typing()).map(|did| did.key.clone()).collect();
             match text {
                 Some(revert) => revert(transaction, &edits, &mut undone)?,
                 None => undone.fixed += edits.len() as u64,
             }
-            Ok(undone)
-        })
+            Ok(Some(undone))
+        });
+        space.undo.end_revert(&mut space.overlay, result.is_err());
+        result
     }
 }

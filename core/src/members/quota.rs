@@ -13,7 +13,7 @@ use super::record::Body;
 use super::{Members, Record, Refused};
 use crate::id::{DeviceKey, RecordId};
 use crate::identity::Identity;
-use crate::state;
+use crate::state::writers;
 
 /// One quota setting. The greatest applies: first by the admin highest in the tree, then the latest, then the stricter of two concurrent
 /// ones.
@@ -45,10 +45,10 @@ impl Members {
         each.reduce(|one, other| Some(one?.max(other?))).flatten()
     }
 
-    pub(super) fn quotas_of_others(&self, own: &DeviceKey) -> Vec<state::quota::Quota> {
+    pub(super) fn quotas_of_others(&self, own: &DeviceKey) -> Vec<writers::Quota> {
         let limited =
             self.quotas.keys().filter_map(|grant| Some(self.holder(grant)?.0)).filter(|device| device != own);
-        limited.filter_map(|device| Some(state::quota::Quota::new(device, self.quota(&device)?))).collect()
+        limited.filter_map(|device| Some(writers::Quota::new(device, self.quota(&device)?))).collect()
     }
 
     pub(super) fn apply_quota(&mut self, by: &RecordId, grant: RecordId, number: u32, bytes: Option<u64>) {

@@ -17,11 +17,28 @@
 //! use rejoin_core::resilience::{Backoff, Breaker};
 //!
 //! /// Charges a card. Gives up after five tries, and skips calls while the breaker is open.
+//! fn charge(bank: &mut Breaker, call: impl Fn() -> bool, mut now: Duration, mut draw: impl FnMut() -> u64) -> bool {
+//!     let backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(10));
+//!     for failures in 1..=5 {
+//!         match bank.begin(now) {
+//!             Ok(begun) => {
+//!                 let is_done = call();
+//!                 bank.end(begun, is_done, now);
+//!                 if is_done {
+//!                     return true;
+//!                 }
+//!                 now += backoff.pause(failures, draw()); // an app waits here
+//!             }
+//!             Err(refused) => now = refused.until,
+//!         }
+//!     }
+//!     false
+//! }
 //!
 //! let mut bank = Breaker::default();
 //! assert!(charge(&mut bank, || true, Duration::ZERO, || 7));
 //! assert!(!charge(&mut bank, || false, Duration::ZERO, || 7));
-//! "five consecutive failures open the breaker for a minute"
+//! assert!(bank.begin(Duration::from_secs(30)).is_err(), "five consecutive failures open the breaker for a minute");
 //! ```
 //!
 //! [`Duration`]: core::time::Duration

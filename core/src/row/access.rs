@@ -77,6 +77,11 @@ pub trait ReadRows {
     /// The live entries of a row in dot order; more than one only after concurrent writes.
     fn entries(&self, key: &RowKey) -> Result<Vec<Entry>, Self::Error>;
 
+    /// Like [`ReadRows::entries`] without a copy, for callers that ignore [`Entry::hash`]. It may be zero for a recent write.
+    fn peek(&self, key: &RowKey, visit: &mut dyn FnMut(&[Entry])) -> Result<(), Self::Error> {
+        self.entries(key).map(|entries| visit(&entries))
+    }
+
     /// Visits the live rows of an object from element `from` on, in key order, until the visitor breaks.
     fn scan(&self, object: &Object, from: &[u8], visit: VisitRows<'_>) -> Result<(), Self::Error>;
 

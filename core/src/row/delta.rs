@@ -15,17 +15,24 @@
 //! Every transaction burns at least one dot, removals too: else two replicas could have equal vectors and different data
 //! (Yjs issue 374 is that mistake).
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
+use core::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::clock::Timestamp;
-use crate::codec::{self, BoundedVec};
+use crate::codec::{self, BoundedVec, number};
 use crate::error::CodecError;
-use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash};
+use crate::gather::gather;
+use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash, hash_written};
 use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, DEPS, SEQS};
+use crate::row::stored::{take_array, take_sized};
 use crate::row::{DotRuns, Entry, Payload, RowKey};
+
+/// An upper bound for the bytes of a delta other than its puts and kills.
+pub(crate) const DELTA_FIELDS: usize = 1024;
 
 /// One put of a delta: the entry with dot `first_seq + offset`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,14 +119,30 @@ impl Delta {
         if bytes.len() > DELTA_BYTES {
             return Err(DeltaError::TooLarge);
         }
-        let delta: Self = codec::decode(bytes)?;
-        delta.check()?;
-        Ok(delta)
+        let DeltaBytes { start, deps, puts: count, mut rest } = DeltaBytes::parse(bytes)?;
+        let mut puts = Vec::with_capacity(count.min(rest.len()));
+        for _ in 0..count {
+            let (offset, key, payload) = take_put(&mut rest)?;
+            let (key, payload) = RowKey::from_bytes(key)
+                .ok()
+                .zip(Payload::from_slice(payload))
+                .ok_or(CodecError::Malformed)?;
+            puts.push(Put { offset, key, payload });
+        }
+        Self::new(start.first, start.len, start.timestamp, deps, puts, codec::decode(rest)?)
     }
 
     /// Its canonical bytes.
     pub fn encode(&self) -> Vec<u8> {
-        codec::encode(self)
+        let start = DeltaStart {
+            first: Dot::new(self.replica, self.first_seq),
+            len: self.len,
+            timestamp: self.timestamp(),
+        };
+        let room = self.puts.iter().map(|put| put.key.as_bytes().len() + put.payload.len()).sum();
+        let mut bytes = start.begin(&self.deps, self.puts.len(), room);
+        self.puts.iter().for_each(|put| write_put(put.offset, &put.key, &put.payload, &mut bytes));
+        codec::append(&self.kills, bytes)
     }
 
     /// The dot that names it: its last.
@@ -150,9 +173,15 @@ impl Delta {
         self.puts.iter().map(|put| (Dot::new(self.replica, self.first_seq + u64::from(put.offset)), &put.key))
     }
 
+    /// The dots that it kills, as ranges.
+    pub(crate) fn killed_ranges(&self) -> impl Iterator<Item = RangeInclusive<Dot>> + '_ {
+        let runs = self.kills.iter().flat_map(|(replica, runs)| runs.iter().map(move |run| (*replica, run)));
+        runs.map(|(replica, (first, last))| Dot::new(replica, first)..=Dot::new(replica, last))
+    }
+
     /// The head of the author's chain after this delta. `bytes` are its canonical bytes.
     pub fn chain(&self, space: &SpaceId, previous: &Chain, bytes: &[u8]) -> Chain {
-        Chain(hash(domain::CHAIN, &[&space.0, self.replica.as_bytes(), &previous.0, bytes]))
+        chain_after(space, &self.replica, previous, bytes)
     }
 
     /// What a delta may mean, whoever sent it.
@@ -180,16 +209,103 @@ impl Delta {
         if self.puts.windows(2).all(|pair| pair[0].key < pair[1].key) {
             return true;
         }
-        let mut rows: Vec<&RowKey> = self.puts.iter().map(|put| &put.key).collect();
-        // Most come in a few runs that ascend, which this sort makes use of.
-        rows.sort();
-        rows.windows(2).all(|pair| pair[0] < pair[1])
+        // Numbers sort much faster than keys. Only equal fingerprints need a look at the keys.
+        let mut prints: Vec<u64> = self.puts.iter().map(|put| fingerprint(put.key.as_bytes())).collect();
+        prints.sort_unstable();
+        if prints.windows(2).all(|pair| pair[0] < pair[1]) {
+            return true;
+        }
+        let rows: BTreeSet<&RowKey> = gather(self.puts.iter().map(|put| &put.key));
+        rows.len() == self.puts.len()
     }
 
     /// Whether a dot can lie in this delta's past: it is another's, or an earlier one of its author.
     fn is_past(&self, replica: ReplicaId, seq: u64) -> bool {
         replica != self.replica || seq < self.first_seq
     }
+}
+
+fn fingerprint(key: &[u8]) -> u64 {
+    let mix = |state: u64, word: &[u8; 8]| {
+        (state.rotate_left(29) ^ u64::from_le_bytes(*word)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    };
+    match key.last_chunk() {
+        Some(last) => key.as_chunks().0.iter().chain([last]).fold(key.len() as u64, mix),
+        None => key.iter().fold(1, |state, byte| state << 8 | u64::from(*byte)),
+    }
+}
+
+/// The first fields of a delta. Most readers of the log need no others.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct DeltaStart {
+    pub(crate) first: Dot,
+    pub(crate) len: u64,
+    pub(crate) timestamp: Timestamp,
+}
+
+impl DeltaStart {
+    pub(crate) fn take(rest: &mut &[u8]) -> Result<Self, CodecError> {
+        let first = Dot::new(ReplicaId::from_bytes(take_array(rest)?), number::take(rest)?);
+        let (len, timestamp) = (number::take(rest)?, Timestamp(u64::from_le_bytes(take_array(rest)?)));
+        Ok(Self { first, len, timestamp })
+    }
+
+    /// The dot of the put at an offset.
+    pub(crate) fn dot(&self, offset: u32) -> Dot {
+        Dot::new(self.first.replica, self.first.seq.wrapping_add(offset.into()))
+    }
+
+    /// Writes a delta up to its first put. The keys and payloads of the puts have `room` bytes.
+    pub(crate) fn begin(&self, deps: &Deps, puts: usize, room: usize) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(128 + 6 * puts + room);
+        bytes.extend_from_slice(self.first.replica.as_bytes());
+        number::push(&mut bytes, self.first.seq);
+        number::push(&mut bytes, self.len);
+        bytes.extend_from_slice(&self.timestamp.0.to_le_bytes());
+        bytes = codec::append(deps, bytes);
+        number::push(&mut bytes, puts as u64);
+        bytes
+    }
+}
+
+/// The canonical bytes of a delta, parsed up to its first put.
+pub(crate) struct DeltaBytes<'a> {
+    pub(crate) start: DeltaStart,
+    pub(crate) deps: Deps,
+    /// The number of puts.
+    pub(crate) puts: usize,
+    /// The puts, then the kills.
+    pub(crate) rest: &'a [u8],
+}
+
+impl<'a> DeltaBytes<'a> {
+    pub(crate) fn parse(mut rest: &'a [u8]) -> Result<Self, CodecError> {
+        let (start, deps) = (DeltaStart::take(&mut rest)?, codec::take(&mut rest)?);
+        let puts = number::take_length(&mut rest)?;
+        if puts <= DELTA_PUTS { Ok(Self { start, deps, puts, rest }) } else { Err(CodecError::Malformed) }
+    }
+}
+
+#[inline]
+pub(crate) fn write_put(offset: u32, key: &RowKey, payload: &[u8], bytes: &mut Vec<u8>) {
+    number::push(bytes, offset.into());
+    number::push_sized(bytes, key.as_bytes());
+    number::push_sized(bytes, payload);
+}
+
+/// Takes the offset, the key and the payload of a put.
+#[inline]
+pub(crate) fn take_put<'a>(rest: &mut &'a [u8]) -> Result<(u32, &'a [u8], &'a [u8]), CodecError> {
+    let offset = u32::try_from(number::take(rest)?).map_err(|_| CodecError::Malformed)?;
+    Ok((offset, take_sized(rest)?, take_sized(rest)?))
+}
+
+/// The head of a replica's chain after the delta with these canonical bytes.
+pub(crate) fn chain_after(space: &SpaceId, replica: &ReplicaId, previous: &Chain, bytes: &[u8]) -> Chain {
+    let parts: [&[u8]; 4] = [&space.0, replica.as_bytes(), &previous.0, bytes];
+    Chain(hash_written(domain::CHAIN, 80 + bytes.len(), |whole| {
+        parts.iter().for_each(|part| whole.extend_from_slice(part))
+    }))
 }
 
 /// The head of a replica's chain before its first delta.
@@ -239,12 +355,15 @@ mod tests {
         let delta = delta(4, 2, &[0, 1], &[dot(1, 3), dot(2, 8)], &[dot(1, 2), dot(2, 1)]).unwrap();
         let bytes = delta.encode();
         assert_eq!(Delta::decode(&bytes).unwrap(), delta);
+        assert_eq!(bytes, codec::encode(&delta), "the format is postcard's");
         let space = SpaceId([7; 32]);
         let start = chain_start(&space, &delta.replica);
         let head = delta.chain(&space, &start, &bytes);
         for bit in 0..bytes.len() * 8 {
             let mut flipped = bytes.clone();
             flipped[bit / 8] ^= 1 << (bit % 8);
+            let by_postcard = codec::decode::<Delta>(&flipped).ok().filter(|delta| delta.check().is_ok());
+            assert_eq!(Delta::decode(&flipped).ok(), by_postcard, "bit {bit}");
             if let Ok(other) = Delta::decode(&flipped) {
                 assert_eq!(other.encode(), flipped, "bit {bit}: one meaning, one encoding");
                 assert_ne!(other.chain(&space, &start, &flipped), head);

@@ -12,24 +12,37 @@ use crate::codec::BoundedBytes;
 use crate::error::CodecError;
 use crate::id::{ContentHash, Dot, cut, domain, hash};
 use crate::limits::PAYLOAD_BYTES;
-use crate::row::RowKey;
 use crate::row::stored::{self, StoredEntries, StoredEntry};
+use crate::row::{Bytes, RowKey};
 
 /// What a row holds: bytes that only its view understands. Cheap to clone.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
-pub struct Payload(Arc<[u8]>);
+pub struct Payload(Bytes);
 
 impl Payload {
     /// A payload of these bytes; `None` beyond [`PAYLOAD_BYTES`].
     pub fn new(bytes: impl Into<Arc<[u8]>>) -> Option<Self> {
         let bytes = bytes.into();
-        (bytes.len() <= PAYLOAD_BYTES).then_some(Self(bytes))
+        (bytes.len() <= PAYLOAD_BYTES).then_some(Self(Bytes::Shared(bytes)))
+    }
+
+    /// Like [`Payload::new`], and does not allocate for a short payload.
+    #[inline]
+    pub fn from_slice(bytes: &[u8]) -> Option<Self> {
+        Self::join(&[bytes])
+    }
+
+    #[inline]
+    pub(crate) fn join(parts: &[&[u8]]) -> Option<Self> {
+        (parts.iter().map(|part| part.len()).sum::<usize>() <= PAYLOAD_BYTES)
+            .then(|| Self(Bytes::join(parts)))
     }
 }
 
 impl Deref for Payload {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         &self.0
     }
@@ -49,7 +62,7 @@ impl Serialize for Payload {
 
 impl<'de> Deserialize<'de> for Payload {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        BoundedBytes::<PAYLOAD_BYTES>::deserialize(deserializer).map(|bytes| Self(bytes.into_vec().into()))
+        BoundedBytes::<PAYLOAD_BYTES>::deserialize(deserializer).map(|bytes| Self((*bytes).into()))
     }
 }
 
@@ -72,6 +85,21 @@ impl Entry {
     pub fn new(key: &RowKey, dot: Dot, timestamp: Timestamp, payload: Payload) -> Self {
         let hash = content_hash(key, &dot, timestamp, &payload);
         Self { dot, timestamp: timestamp.0, payload, hash }
+    }
+
+    /// An entry whose hash is zero until [`Entry::compute_hash`].
+    #[inline]
+    pub(crate) const fn unhashed(dot: Dot, timestamp: Timestamp, payload: Payload) -> Self {
+        Self { dot, timestamp: timestamp.0, payload, hash: ContentHash([0; 16]) }
+    }
+
+    pub(crate) fn compute_hash(&mut self, key: &RowKey) {
+        self.hash = content_hash(key, &self.dot, self.timestamp(), &self.payload);
+    }
+
+    #[inline]
+    pub(crate) fn stored(&self) -> StoredEntry<'_> {
+        StoredEntry { dot: self.dot, timestamp: self.timestamp, payload: &self.payload, hash: self.hash }
     }
 
     /// When it was written, by the writer's hybrid clock.
@@ -101,21 +129,28 @@ impl Entry {
         let read = StoredEntries::of(bytes)?;
         let mut entries = Vec::with_capacity(read.room());
         for entry in read {
-            let StoredEntry { dot, timestamp, payload, hash, .. } = entry?;
-            if hash != content_hash(key, &dot, Timestamp(timestamp), payload) {
-                return Err(CodecError::Malformed);
-            }
-            entries.push(Self { dot, timestamp, payload: Payload(payload.into()), hash });
+            entries.push(Self::checked(key, entry?)?);
         }
         Ok(entries)
+    }
+
+    /// Copies a stored entry of a row, if it matches its hash.
+    pub(crate) fn checked(key: &RowKey, stored: StoredEntry<'_>) -> Result<Self, CodecError> {
+        let StoredEntry { dot, timestamp, payload, hash } = stored;
+        let is_intact = hash == content_hash(key, &dot, Timestamp(timestamp), payload);
+        is_intact
+            .then(|| Self { dot, timestamp, payload: Payload(payload.into()), hash })
+            .ok_or(CodecError::Malformed)
     }
 }
 
 fn content_hash(key: &RowKey, dot: &Dot, timestamp: Timestamp, payload: &[u8]) -> ContentHash {
     let key = key.as_bytes();
-    let key_len = (key.len() as u64).to_le_bytes();
-    let parts: [&[u8]; 5] = [&dot.to_bytes(), &timestamp.0.to_le_bytes(), &key_len, key, payload];
-    ContentHash(cut(&hash(domain::CONTENT, &parts)))
+    let mut fixed = [0; 40];
+    fixed[..24].copy_from_slice(&dot.to_bytes());
+    fixed[24..32].copy_from_slice(&timestamp.0.to_le_bytes());
+    fixed[32..].copy_from_slice(&(key.len() as u64).to_le_bytes());
+    ContentHash(cut(&hash(domain::CONTENT, &[&fixed, key, payload])))
 }
 
 #[cfg(test)]

@@ -19,6 +19,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use crate::codec::BoundedBytes;
 use crate::error::KeyError;
 use crate::limits::{KEY_BYTES, PATH_DEPTH};
+use crate::row::Bytes;
 
 /// What kind of object a row belongs to. Kinds that this version does not know are stored and relayed all the same.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -81,26 +82,29 @@ impl fmt::Display for Kind {
 
 /// The key of one row. Compares as its bytes do.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct RowKey(Arc<[u8]>);
+pub struct RowKey(Bytes);
 
 impl RowKey {
     /// The key with these bytes, if they are well formed.
+    #[inline]
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
         if bytes.len() > KEY_BYTES {
             return Err(KeyError::TooLong);
         }
         let path = bytes.get(1..).unwrap_or_default();
         let end = path.iter().position(|byte| *byte == 0).ok_or(KeyError::Path)?;
-        check_path(core::str::from_utf8(&path[..end]).map_err(|_| KeyError::Path)?)?;
+        check_path(&path[..end])?;
         Ok(Self(bytes.into()))
     }
 
     /// All its bytes.
+    #[inline]
     pub fn as_bytes(&self) -> &[u8] {
         &self.0
     }
 
     /// The kind of its object.
+    #[inline]
     pub fn kind(&self) -> Kind {
         Kind(self.0[0])
     }
@@ -166,7 +170,7 @@ pub struct Object {
 impl Object {
     /// The object of `kind` at `path`: one to 32 non-empty names joined by `/`.
     pub fn new(kind: Kind, path: &str) -> Result<Self, KeyError> {
-        check_path(path)?;
+        check_path(path.as_bytes())?;
         let mut prefix = Vec::with_capacity(path.len() + 2);
         prefix.push(kind.0);
         prefix.extend_from_slice(path.as_bytes());
@@ -195,28 +199,39 @@ impl Object {
     }
 
     /// The key of its row `element`.
+    #[inline]
     pub fn row(&self, element: &[u8]) -> Result<RowKey, KeyError> {
-        if self.prefix.len() + element.len() > KEY_BYTES {
+        self.row_of_parts(&[], element)
+    }
+
+    /// The key of the row whose element is `front` followed by `back`.
+    #[inline]
+    pub(crate) fn row_of_parts(&self, front: &[u8], back: &[u8]) -> Result<RowKey, KeyError> {
+        if self.prefix.len() + front.len() + back.len() > KEY_BYTES {
             return Err(KeyError::TooLong);
         }
-        Ok(RowKey(self.prefix.iter().chain(element).copied().collect()))
+        Ok(RowKey(Bytes::join(&[&self.prefix, front, back])))
     }
 }
 
 impl fmt::Debug for Object {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        RowKey(self.prefix.clone()).fmt(f)
+        RowKey(self.prefix().into()).fmt(f)
     }
 }
 
-fn check_path(path: &str) -> Result<(), KeyError> {
-    if path.contains('\0') || path.split('/').any(str::is_empty) {
+fn check_path(path: &[u8]) -> Result<(), KeyError> {
+    let (mut depth, mut last) = (1, b'/');
+    for byte in path.iter().copied() {
+        if byte == 0 || (byte, last) == (b'/', b'/') {
+            return Err(KeyError::Path);
+        }
+        (depth, last) = (depth + usize::from(byte == b'/'), byte);
+    }
+    if last == b'/' || (!path.is_ascii() && core::str::from_utf8(path).is_err()) {
         return Err(KeyError::Path);
     }
-    if path.split('/').count() > PATH_DEPTH {
-        return Err(KeyError::TooDeep);
-    }
-    Ok(())
+    if depth > PATH_DEPTH { Err(KeyError::TooDeep) } else { Ok(()) }
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@
 
 mod access;
 mod act;
+mod bytes;
 mod carry;
 mod delta;
 mod dot_set;
@@ -26,8 +27,9 @@ pub(crate) use access::scan_under;
 pub use access::{DataError, ReadRows, VisitRows, WriteRows, Writes};
 pub use act::Undone;
 pub(crate) use act::{Act, Did, Name, Wrote};
+pub(crate) use bytes::Bytes;
 pub use carry::{Carry, Named};
-pub(crate) use delta::chain_start;
+pub(crate) use delta::{DELTA_FIELDS, DeltaBytes, DeltaStart, chain_after, chain_start, take_put, write_put};
 pub use delta::{Delta, DeltaError, Deps, Put};
 pub use dot_set::DotSet;
 pub use entry::{Entry, Payload};

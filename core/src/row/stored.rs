@@ -18,8 +18,25 @@ pub(crate) struct StoredEntry<'a> {
     pub(crate) timestamp: u64,
     pub(crate) payload: &'a [u8],
     pub(crate) hash: ContentHash,
-    /// All of it but the replica of its dot, which comes first.
-    pub(crate) tail: &'a [u8],
+}
+
+impl<'a> StoredEntry<'a> {
+    pub(crate) fn take(rest: &mut &'a [u8]) -> Result<Self, CodecError> {
+        let dot = Dot::new(ReplicaId::from_bytes(take_array(rest)?), number::take(rest)?);
+        let (timestamp, payload) = (u64::from_le_bytes(take_array(rest)?), take_sized(rest)?);
+        if payload.len() > PAYLOAD_BYTES {
+            return Err(CodecError::Malformed);
+        }
+        Ok(Self { dot, timestamp, payload, hash: ContentHash(take_array(rest)?) })
+    }
+
+    pub(crate) fn write(&self, out: &mut Vec<u8>) {
+        out.extend_from_slice(self.dot.replica.as_bytes());
+        number::push(out, self.dot.seq);
+        out.extend_from_slice(&self.timestamp.to_le_bytes());
+        number::push_sized(out, self.payload);
+        out.extend_from_slice(&self.hash.0);
+    }
 }
 
 /// The entries of a stored row, one by one. Ends after the first error; bytes behind the last entry are one.
@@ -45,15 +62,12 @@ impl<'a> StoredEntries<'a> {
     }
 
     fn take(&mut self) -> Result<StoredEntry<'a>, CodecError> {
-        let replica = take_array(&mut self.rest)?;
-        let start = self.rest;
-        let entry = take_tail(ReplicaId::from_bytes(replica), &mut self.rest)?;
-        let tail = &start[..start.len() - self.rest.len()];
+        let entry = StoredEntry::take(&mut self.rest)?;
         self.left -= 1;
         if self.left == 0 && !self.rest.is_empty() {
             return Err(CodecError::NotCanonical);
         }
-        Ok(StoredEntry { tail, ..entry })
+        Ok(entry)
     }
 }
 
@@ -75,45 +89,37 @@ impl<'a> Iterator for StoredEntries<'a> {
     }
 }
 
-/// Reads an entry of which the replica is known.
-pub(crate) fn take_tail<'a>(replica: ReplicaId, rest: &mut &'a [u8]) -> Result<StoredEntry<'a>, CodecError> {
-    let start = *rest;
-    let seq = number::take(rest)?;
-    let timestamp = u64::from_le_bytes(take_array(rest)?);
-    let length = number::take_length(rest)?;
-    if length > PAYLOAD_BYTES {
-        return Err(CodecError::Malformed);
-    }
-    let payload = take(rest, length)?;
-    let hash = ContentHash(take_array(rest)?);
-    let tail = &start[..start.len() - rest.len()];
-    Ok(StoredEntry { dot: Dot::new(replica, seq), timestamp, payload, hash, tail })
-}
-
 /// Writes a row: its live entries, in dot order.
 pub(crate) fn write_row(entries: &[Entry], out: &mut Vec<u8>) {
-    number::push(out, entries.len() as u64);
-    for entry in entries {
-        out.extend_from_slice(entry.dot.replica.as_bytes());
-        number::push(out, entry.dot.seq);
-        out.extend_from_slice(&entry.timestamp().0.to_le_bytes());
-        number::push(out, entry.payload.len() as u64);
-        out.extend_from_slice(&entry.payload);
-        out.extend_from_slice(&entry.hash.0);
-    }
+    write_entries(entries.iter().map(Entry::stored), out);
+}
+
+pub(crate) fn write_entries<'a>(entries: impl Iterator<Item = StoredEntry<'a>> + Clone, out: &mut Vec<u8>) {
+    number::push(out, entries.clone().count() as u64);
+    entries.for_each(|entry| entry.write(out));
 }
 
 /// At least so many bytes are needed for a row of these entries.
+#[inline]
 pub(crate) fn row_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.payload.len() + 56).sum::<usize>() + 2
 }
 
+#[inline]
 pub(crate) fn take<'a>(rest: &mut &'a [u8], length: usize) -> Result<&'a [u8], CodecError> {
     let (taken, tail) = rest.split_at_checked(length).ok_or(CodecError::Malformed)?;
     *rest = tail;
     Ok(taken)
 }
 
+/// Takes a length, and that many bytes.
+#[inline]
+pub(crate) fn take_sized<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], CodecError> {
+    let length = number::take_length(rest)?;
+    take(rest, length)
+}
+
+#[inline]
 pub(crate) fn take_array<const N: usize>(rest: &mut &[u8]) -> Result<[u8; N], CodecError> {
     take(rest, N).map(cut)
 }

@@ -1,96 +1,93 @@
-//! The table of forks: entries of replicas with two histories that a merge lost.
+//! The table `forks`: entries of forked replicas that a merge has removed.
 //!
-//! "I have seen that dot and do not hold it" means "it was killed", except where a dot means two things. So what dies only
-//! by that, of a replica known or said to have two histories, is kept apart, and the app may look at it: much of it was
-//! killed in order, some of it is somebody's work.
+//! "Seen and not held" normally means "killed". But a dot of a forked replica can name two different entries. So such
+//! entries are kept for the app to inspect. Many were killed on purpose, and some are a user's work.
 
+use alloc::collections::BTreeSet;
 use alloc::vec::Vec;
-use core::ops::ControlFlow;
 
-use crate::codec;
-use crate::id::Dot;
+use crate::id::{Dot, ReplicaId};
 use crate::limits::FORKS_BYTES;
 use crate::row::merge::Loss;
 use crate::row::{Entry, RowKey};
-use crate::state::bulk::Staged;
-use crate::state::{Overlay, Space, overlay};
+use crate::state::overlay::Overlay;
+use crate::store::format::{KeyedEntry, decode_keyed, malformed};
 use crate::store::{Store, StoreError, Table};
 
-fn name(entry: &Entry) -> Vec<u8> {
-    let mut name = entry.dot.to_bytes().to_vec();
-    name.extend_from_slice(&entry.hash.0);
-    name
+#[derive(Default)]
+pub(crate) struct ForkLosses {
+    /// The size of the table. It is measured on first use, so that opening a store does not read the table.
+    bytes: Option<usize>,
+    /// Replicas that the snapshot being merged reports as forked.
+    pub(crate) suspects: BTreeSet<ReplicaId>,
 }
 
-impl<S: Store> Overlay<S> {
-    /// Keeps an entry that lost, if there is room. `bytes` is how much is kept, once that was asked for: opening a store does
-    /// not read what forks lost.
-    pub(super) fn keep_loser(
+fn name(entry: &Entry) -> Vec<u8> {
+    [&entry.dot.to_bytes()[..], &entry.hash.0].concat()
+}
+
+impl ForkLosses {
+    /// Keeps a removed entry, if there is room.
+    pub(crate) fn keep<S: Store>(
         &mut self,
+        overlay: &mut Overlay<S>,
         key: &RowKey,
         entry: &Entry,
         how: Loss,
-        bytes: &mut Option<usize>,
     ) -> Result<(), StoreError> {
-        let name = name(entry);
-        let loser = codec::encode(&Staged { key: key.clone(), entry: entry.clone() });
+        let (name, value) = (name(entry), KeyedEntry { key: key.clone(), entry: entry.clone() }.encode());
+        let mut kept = self.bytes.unwrap_or(0);
+        if self.bytes.is_none() {
+            overlay.scan(Table::Forks, &[], &mut |key, value| {
+                kept += key.len() + value.len();
+                Ok(true)
+            })?;
+            self.bytes = Some(kept);
+        }
         let room = if how == Loss::Named { FORKS_BYTES / 2 } else { FORKS_BYTES };
-        let size = name.len() + loser.len();
-        let kept = match *bytes {
-            Some(kept) => kept,
-            None => *bytes.insert(self.measure_forks()?),
-        };
-        if kept + size <= room && self.get(Table::Forks, &name)?.is_none() {
-            *bytes = Some(kept + size);
-            self.put(Table::Forks, name, loser);
+        kept += name.len() + value.len();
+        if kept <= room && overlay.get(Table::Forks, &name)?.is_none() {
+            self.bytes = Some(kept);
+            overlay.put(Table::Forks, name, value);
         }
         Ok(())
     }
 
-    /// How many bytes are kept.
-    fn measure_forks(&self) -> Result<usize, StoreError> {
-        let mut bytes = 0;
-        self.scan(Table::Forks, &[], &mut |key, value| {
-            bytes += key.len() + value.len();
-            ControlFlow::Continue(())
-        })?;
-        Ok(bytes)
-    }
-}
-
-impl<S: Store> Space<S> {
-    /// Visits what forks lost, by rising dot, in memory.
-    pub(crate) fn visit_forks(&self, visit: &mut dyn FnMut(&RowKey, &Entry)) -> Result<(), StoreError> {
-        let mut failed = None;
-        self.overlay.scan(Table::Forks, &[], &mut |key, value| {
-            let dot = key.first_chunk::<24>().and_then(|dot| Dot::from_bytes(dot));
-            match dot.map(|dot| overlay::decode_staged(&dot, value)) {
-                Some(Ok((key, entry))) => visit(&key, &entry),
-                Some(Err(error)) => failed = Some(error),
-                None => failed = Some(overlay::damaged(crate::error::CodecError::Malformed)),
-            }
-            if failed.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        })?;
-        failed.map_or(Ok(()), Err)
+    /// Removes a kept entry. Returns whether it was there.
+    pub(crate) fn remove<S: Store>(
+        &mut self,
+        overlay: &mut Overlay<S>,
+        entry: &Entry,
+    ) -> Result<bool, StoreError> {
+        self.remove_key(overlay, name(entry))
     }
 
-    /// Lets go of one of them.
-    pub(crate) fn forget_fork(&mut self, entry: &Entry) -> Result<bool, StoreError> {
-        let name = name(entry);
-        let Some(held) = self.overlay.get(Table::Forks, &name)? else { return Ok(false) };
-        self.forks_bytes = self.forks_bytes.map(|bytes| bytes - name.len() - held.len());
-        self.overlay.delete(Table::Forks, name);
+    pub(crate) fn remove_key<S: Store>(
+        &mut self,
+        overlay: &mut Overlay<S>,
+        name: Vec<u8>,
+    ) -> Result<bool, StoreError> {
+        let Some(value) = overlay.get(Table::Forks, &name)? else { return Ok(false) };
+        self.bytes = self.bytes.map(|bytes| bytes - name.len() - value.len());
+        overlay.delete(Table::Forks, name);
         Ok(true)
     }
 
-    /// A merge is durable that did not know yet that these were let go of.
-    pub(super) fn forget_forks(&mut self, names: Vec<Vec<u8>>) -> Result<(), StoreError> {
-        for name in names {
-            if self.overlay.get(Table::Forks, &name)?.is_some() {
-                self.overlay.delete(Table::Forks, name);
-            }
-        }
-        self.forks_bytes = None;
-        Ok(())
+    /// Call this when the table has changed in another way.
+    pub(crate) const fn invalidate(&mut self) {
+        self.bytes = None;
     }
+}
+
+/// Visits the kept entries, by ascending dot.
+pub(crate) fn visit<S: Store>(
+    overlay: &Overlay<S>,
+    visit: &mut dyn FnMut(&RowKey, &Entry),
+) -> Result<(), StoreError> {
+    overlay.scan(Table::Forks, &[], &mut |name, value| {
+        let dot = name.get(..24).and_then(Dot::from_bytes).ok_or_else(malformed)?;
+        let (key, entry) = decode_keyed(&dot, value)?;
+        visit(&key, &entry);
+        Ok(true)
+    })
 }

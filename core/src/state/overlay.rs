@@ -1,69 +1,91 @@
-//! Memory over disk: what the engine has changed and not yet seen persisted, over what the store shows.
+//! The tables as memory has them: the store, and above it the changes that are not durable yet.
 //!
-//! Local reads see the overlay, sessions see the store below it. Changes gather until the one before is durable, and then
-//! leave together as one commit: that is the group commit. When a commit is persisted its changes leave the overlay; when
-//! it fails the whole overlay is dropped, and nobody has heard of anything in it.
+//! Changes gather in the open layer while the previous commit is being written, and then leave as one commit: the group
+//! commit. A persisted commit leaves the overlay. A failed commit drops the whole overlay, which no peer has seen.
 
+use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::cmp::Ordering;
-use core::ops::{Bound, ControlFlow};
+use core::ops::Bound;
 
-use crate::codec;
-use crate::error::CodecError;
-use crate::id::{ContentHash, Dot, ReplicaId, cut};
-use crate::row::merge::{Holder, Loss};
-use crate::row::stored::write_row;
-use crate::row::{Entry, RowKey, VisitRows};
-use crate::state::bulk;
-use crate::state::feed::Origin;
-use crate::state::index::Indexes;
-use crate::state::layer::{Found, Layer, Place, Row, both, scan_under};
+use crate::id::{ContentHash, Dot, ReplicaId};
+use crate::row::{Entry, Payload, RowKey, VisitRows};
+use crate::state::indexes::IndexSet;
+use crate::state::meta::meta_key;
 use crate::state::recent::RecentRows;
-use crate::state::void::Killed;
-use crate::store::{Commit, Store, StoreError, Table, Visit};
+use crate::state::scan::{Seen, both, directed, scan_under};
+use crate::store::format::{TryVisit, damaged, decode_dot, decode_row, malformed};
+use crate::store::layer::{DEAD, Layer, Origin, Row, Slot};
+use crate::store::{Changes, Commit, Store, StoreError, Table, Visit};
 
-/// A store with changes on top.
+/// See the module page.
 #[derive(Clone)]
 pub(crate) struct Overlay<S> {
     store: S,
-    /// What the commit in flight changes, if one is.
-    leaving: Layer,
-    /// What the commit that is being gathered changes, and its number.
-    gathered: Layer,
-    next: u64,
+    /// The changes of the commit in flight.
+    committing: Option<Arc<Layer>>,
+    /// The changes of the next commit.
+    open: Layer,
+    pending: PendingDots,
+    next_commit: u64,
     pub(crate) recent: RecentRows,
-    /// Whose transaction is being applied; nobody's within a merge.
-    pub(super) acting: Option<Origin>,
-    /// Whether it is noted for each row that changes.
-    pub(super) notes_origins: bool,
-    /// Lists of rows by what they hold.
-    pub(super) indexes: Indexes,
-    /// How often the list of what expires has changed.
-    pub(super) expiries: u64,
+    /// The author of the transaction that is being applied.
+    pub(crate) origin: Option<Origin>,
+    pub(crate) indexes: IndexSet,
 }
 
-impl<S: Store> Overlay<S> {
-    pub(crate) fn new(store: S) -> Self {
-        let (leaving, gathered) = Default::default();
-        Self {
-            store,
-            leaving,
-            gathered,
-            next: 1,
-            recent: RecentRows::default(),
-            acting: None,
-            notes_origins: false,
-            indexes: Indexes::default(),
-            expiries: 0,
-        }
+/// The dots of the pending local delta. Most are overwritten soon or never looked up, so they enter the layer at the seal.
+#[derive(Clone, Default)]
+struct PendingDots {
+    first: Option<Dot>,
+    /// The number of the row for each offset, or [`DEAD`].
+    rows: Vec<u32>,
+}
+
+impl PendingDots {
+    #[inline]
+    fn offset(&self, dot: &Dot) -> Option<usize> {
+        let first = self.first.as_ref().filter(|first| first.replica == dot.replica)?;
+        usize::try_from(dot.seq.checked_sub(first.seq)?).ok().filter(|offset| *offset < self.rows.len())
     }
 
-    /// What is durable.
-    pub(crate) fn store(&self) -> &S {
+    /// Call this with ascending dots of one replica.
+    #[inline]
+    fn push(&mut self, dot: Dot, row: u32) {
+        let offset = dot.seq - self.first.get_or_insert(dot).seq;
+        self.rows.resize(usize::try_from(offset).expect("a delta has few dots"), DEAD);
+        self.rows.push(row);
+    }
+
+    fn live(&self) -> impl Iterator<Item = (Dot, u32)> {
+        let dots = self
+            .first
+            .into_iter()
+            .flat_map(|first| (first.seq..).map(move |seq| Dot::new(first.replica, seq)));
+        dots.zip(self.rows.iter().copied()).filter(|(_, row)| *row != DEAD)
+    }
+}
+
+/// The content hash and the row of a live dot.
+pub(crate) type Location = (ContentHash, RowKey);
+
+/// Decodes the location of a dot in a scan. Most scans need only the dot.
+pub(crate) type Locate<'a> = &'a dyn Fn() -> Result<Location, StoreError>;
+
+/// Commits.
+impl<S: Store> Overlay<S> {
+    pub(crate) fn open(store: S) -> Result<Self, StoreError> {
+        let (committing, open, pending, recent, origin, indexes) = Default::default();
+        let mut overlay = Self { store, committing, open, pending, next_commit: 1, recent, origin, indexes };
+        overlay.read_indexes()?;
+        Ok(overlay)
+    }
+
+    /// The durable tables.
+    pub(crate) const fn store(&self) -> &S {
         &self.store
     }
 
-    pub(crate) fn store_mut(&mut self) -> &mut S {
+    pub(crate) const fn store_mut(&mut self) -> &mut S {
         &mut self.store
     }
 
@@ -71,366 +93,223 @@ impl<S: Store> Overlay<S> {
         self.store
     }
 
-    /// Dots that the commit being gathered changes.
-    pub(crate) fn dirty_dots(&self) -> impl Iterator<Item = Dot> {
-        self.gathered.dots.iter().map(|(dot, _)| dot)
+    /// The changes of the next commit.
+    pub(crate) const fn changes(&self) -> &Layer {
+        &self.open
     }
 
-    /// Keys of a table that were deleted and not persisted yet.
-    pub(crate) fn deleted_keys(&self, table: Table) -> Vec<Vec<u8>> {
-        self.changed_keys(table).filter(|(_, value)| value.is_none()).map(|(key, _)| key).collect()
+    pub(crate) const fn next_commit(&self) -> u64 {
+        self.next_commit
     }
 
-    /// What was changed of a table, but for rows and dots, and not persisted yet.
-    pub(crate) fn changed_keys(&self, table: Table) -> impl Iterator<Item = (Vec<u8>, Option<Vec<u8>>)> + '_ {
-        let [gathered, leaving] = [&self.gathered, &self.leaving].map(|layer| &layer.plain[table as usize]);
-        let all = both(gathered.iter(), leaving.iter(), Ordering::Greater);
-        all.map(|(key, value)| (key.clone(), value.clone()))
+    /// Turns the open layer into a commit. Its changes stay visible here.
+    pub(crate) fn take_commit(&mut self) -> Commit {
+        assert!(self.committing.is_none(), "one commit is in flight at a time");
+        self.committing = Some(Arc::new(core::mem::take(&mut self.open)));
+        self.next_commit += 1;
+        self.commit_in_flight()
     }
 
-    pub(crate) fn is_dirty(&self) -> bool {
-        !self.gathered.is_empty()
+    /// The commit in flight, without a merge.
+    pub(crate) fn commit_in_flight(&self) -> Commit {
+        let changes = self.committing.clone().map(Changes::of).unwrap_or_default();
+        Commit { id: self.next_commit - 1, changes, merge: None }
     }
 
-    /// How many keys the commit being gathered changes.
-    pub(crate) fn dirty_count(&self) -> usize {
-        self.gathered.len()
+    /// Drops the commit in flight, which the store shows now. Returns the rows that it changed, sorted.
+    pub(crate) fn persisted(&mut self) -> Vec<RowKey> {
+        let Some(layer) = self.committing.take() else { return Vec::new() };
+        let mut keys = Vec::with_capacity(layer.rows.len());
+        keys.extend(layer.rows.numbers().map(|number| layer.rows.key(number).clone()));
+        keys
     }
 
-    /// At most how many bytes that is.
-    pub(crate) const fn dirty_bytes(&self) -> usize {
-        self.gathered.bytes
+    /// Drops all changes that are not durable.
+    pub(crate) fn clear(&mut self) -> Result<(), StoreError> {
+        (self.committing, self.open, self.pending) = Default::default();
+        self.recent.reset();
+        self.read_indexes()
     }
 
+    fn read_indexes(&mut self) -> Result<(), StoreError> {
+        let list = self.store.get(Table::Meta, meta_key::INDEXES)?;
+        let is_new = list.is_none() && self.store.get(Table::Meta, meta_key::FORMAT)?.is_none();
+        self.indexes.load(list, is_new);
+        Ok(())
+    }
+}
+
+/// The tables other than rows and dots.
+impl<S: Store> Overlay<S> {
     pub(crate) fn put(&mut self, table: Table, key: Vec<u8>, value: Vec<u8>) {
-        self.change(table, key, Some(value));
+        self.open.change(table, key, Some(value));
     }
 
     pub(crate) fn delete(&mut self, table: Table, key: Vec<u8>) {
-        self.change(table, key, None);
+        self.open.change(table, key, None);
     }
 
-    /// Changes any table but rows and dots.
     pub(crate) fn change(&mut self, table: Table, key: Vec<u8>, value: Option<Vec<u8>>) {
-        self.gathered.change(table, key, value);
+        self.open.change(table, key, value);
     }
 
-    /// The number of the commit that is being gathered.
-    pub(crate) const fn gathering(&self) -> u64 {
-        self.next
-    }
-
-    /// Takes what has gathered as one commit. The changes stay visible here.
-    pub(crate) fn take_commit(&mut self) -> Commit {
-        assert!(self.leaving.is_empty(), "one commit is in flight at a time");
-        self.leaving = core::mem::take(&mut self.gathered);
-        let mut commit = Commit::new(self.next, Vec::new());
-        commit.changes = self.leaving.changes();
-        self.next += 1;
-        commit
-    }
-
-    /// The commit in flight once more, without what was to be merged with it.
-    pub(crate) fn repeat_commit(&self) -> Commit {
-        let mut commit = Commit::new(self.next - 1, Vec::new());
-        commit.changes = self.leaving.changes();
-        commit
-    }
-
-    /// The store shows the commit in flight now: its changes need no place here any more. Which rows it changed, in
-    /// order.
-    pub(crate) fn persisted(&mut self) -> Vec<RowKey> {
-        core::mem::take(&mut self.leaving).rows.into_keys().collect()
-    }
-
-    /// Forgets everything that is not durable.
-    pub(crate) fn clear(&mut self) {
-        (self.leaving, self.gathered) = Default::default();
-        self.recent.reset();
-    }
-
-    /// The same for the list of what expires.
-    pub(crate) const fn expiries(&self) -> u64 {
-        self.expiries
-    }
-
-    /// A number for the rows as they are: while it stays, they do.
-    pub(crate) const fn changes(&self) -> u64 {
-        self.recent.end()
-    }
-
-    /// The value of a key of any table but rows and dots.
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let changed = |layer: &Layer| layer.plain[table as usize].get(key).cloned();
-        match changed(&self.gathered).or_else(|| changed(&self.leaving)) {
-            Some(value) => Ok(value),
+        match self.open.table(table).get(key).or_else(|| self.committing.as_ref()?.table(table).get(key)) {
+            Some(value) => Ok(value.clone()),
             None => self.store.get(table, key),
         }
     }
 
-    /// Visits keys of any table but rows and dots from `first` on, ascending, memory before disk.
-    pub(crate) fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let from = (Bound::Included(first), Bound::Unbounded);
-        let [gathered, leaving] =
-            [&self.gathered, &self.leaving].map(|layer| layer.plain[table as usize].range::<[u8], _>(from));
-        let memory = both(gathered, leaving, Ordering::Greater);
-        let compare = |key: &&Vec<u8>, stored: &[u8]| key.as_slice().cmp(stored);
-        let scan = |visit: Visit<'_>| self.store.scan(table, first, visit);
-        scan_under(scan, memory, compare, &mut |found| show_plain(found, visit))
-    }
-
-    /// Visits keys of any table but rows and dots below `end`, descending, memory before disk.
-    pub(super) fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let below = (Bound::Unbounded, Bound::Excluded(end));
-        let [gathered, leaving] = [&self.gathered, &self.leaving]
-            .map(|layer| layer.plain[table as usize].range::<[u8], _>(below).rev());
-        let memory = both(gathered, leaving, Ordering::Less);
-        let compare = |key: &&Vec<u8>, stored: &[u8]| key.as_slice().cmp(stored).reverse();
-        let scan = |visit: Visit<'_>| self.store.scan_back(table, end, visit);
-        scan_under(scan, memory, compare, &mut |found| show_plain(found, visit))
-    }
-
-    /// Notes in the feed, as `note` says, what the commit being gathered makes of rows: their keys, whose transaction that
-    /// was, and rows as they are stored now and will be.
-    pub(super) fn note_rows(
-        &mut self,
-        mut note: impl FnMut(&RowKey, Option<Origin>, Vec<u8>, &[u8]) -> Option<(Vec<u8>, Vec<u8>)>,
-    ) -> Result<(), StoreError> {
-        let (rows, origins) =
-            (core::mem::take(&mut self.gathered.rows), core::mem::take(&mut self.gathered.origins));
-        let mut after = Vec::new();
-        let noted = rows.iter().try_for_each(|(key, row)| {
-            let before = self.store.get(Table::Rows, key.as_bytes())?.unwrap_or_default();
-            after.clear();
-            if !row.is_empty() {
-                write_row(row, &mut after);
-            }
-            if before != after
-                && let Some((key, value)) = note(key, origins.get(key).copied().flatten(), before, &after)
-            {
-                self.gathered.change(Table::Feed, key, Some(value));
-            }
-            Ok(())
+    /// The changes that are not durable, from `key` on; or those below it, descending.
+    pub(crate) fn changed_keys<'a>(
+        &'a self,
+        table: Table,
+        key: &[u8],
+        is_descending: bool,
+    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Option<Vec<u8>>)> + use<'a, S> {
+        let bounds = match is_descending {
+            true => (Bound::Unbounded, Bound::Excluded(key)),
+            false => (Bound::Included(key), Bound::Unbounded),
+        };
+        let [open, committing] = [Some(&self.open), self.committing.as_deref()].map(|layer| {
+            let mut range =
+                layer.map(|layer| layer.table(table).range::<[u8], _>(bounds)).unwrap_or_default();
+            core::iter::from_fn(move || if is_descending { range.next_back() } else { range.next() })
         });
-        self.gathered.rows = rows;
-        noted
+        both(open, committing, is_descending)
     }
 
-    /// A row as memory has it.
-    fn changed_row(&self, key: &RowKey) -> Option<&Row> {
-        self.gathered.rows.get(key).or_else(|| self.leaving.rows.get(key))
+    /// Visits the keys from `first` on, while the visitor returns `true`.
+    pub(crate) fn scan(&self, table: Table, first: &[u8], visit: TryVisit<'_>) -> Result<(), StoreError> {
+        self.scan_directed(table, first, false, visit)
     }
 
-    /// Whether a row that was just changed has more than one live entry.
-    pub(crate) fn is_concurrent(&self, changed: &RowKey) -> bool {
-        self.changed_row(changed).is_some_and(|row| row.len() > 1)
+    /// Like [`Overlay::scan`]. If `is_descending`, it visits the keys below `key` instead.
+    pub(crate) fn scan_directed(
+        &self,
+        table: Table,
+        key: &[u8],
+        is_descending: bool,
+        visit: TryVisit<'_>,
+    ) -> Result<(), StoreError> {
+        let compare = |key: &&Vec<u8>, stored: &[u8]| directed(key.as_slice().cmp(stored), is_descending);
+        let memory = self.changed_keys(table, key, is_descending);
+        scan_under(self.stored(table, key, is_descending), memory, compare, &mut |seen| match seen {
+            Seen::Memory(key, Some(value)) => visit(key, value),
+            Seen::Memory(_, None) => Ok(true),
+            Seen::Stored(key, value) => visit(key, value),
+        })
     }
 
-    /// The live entries of a row; what comes from the store is checked against its hashes.
+    fn stored(
+        &self,
+        table: Table,
+        key: &[u8],
+        is_descending: bool,
+    ) -> impl FnOnce(Visit<'_>) -> Result<(), StoreError> {
+        move |visit| {
+            if is_descending {
+                self.store.scan_back(table, key, visit)
+            } else {
+                self.store.scan(table, key, visit)
+            }
+        }
+    }
+}
+
+/// Reads of rows and dots. Entries from the store are checked against their hashes.
+impl<S: Store> Overlay<S> {
+    /// The live entries of a row.
     pub(crate) fn row(&self, key: &RowKey) -> Result<Vec<Entry>, StoreError> {
-        if let Some(row) = self.changed_row(key) {
-            return Ok(row.to_vec());
-        }
-        match self.store.get(Table::Rows, key.as_bytes())? {
-            Some(bytes) => Entry::decode_row(key, &bytes).map_err(damaged),
-            None => Ok(Vec::new()),
+        match self.changed_row(key) {
+            Some(slot) => Ok(slot.hashed(key).to_vec()),
+            None => self.stored_row(key),
         }
     }
 
-    /// The content hash and the row of a live dot.
-    pub(crate) fn place(&self, dot: &Dot) -> Result<Option<Place>, StoreError> {
-        if let Some(place) = self.gathered.dots.get(dot).or_else(|| self.leaving.dots.get(dot)) {
-            return Ok(place.clone());
+    #[inline]
+    pub(crate) fn changed_row(&self, key: &RowKey) -> Option<&Slot> {
+        self.open.rows.get(key).or_else(|| self.committing.as_ref()?.rows.get(key))
+    }
+
+    #[inline]
+    pub(crate) fn stored_row(&self, key: &RowKey) -> Result<Vec<Entry>, StoreError> {
+        let stored = self.store.get(Table::Rows, key.as_bytes())?;
+        stored.map_or(Ok(Vec::new()), |bytes| Entry::decode_row(key, &bytes).map_err(damaged))
+    }
+
+    pub(crate) fn location(&self, dot: &Dot) -> Result<Option<Location>, StoreError> {
+        let pending = self.pending.offset(dot).map(|offset| (&self.open, self.pending.rows[offset]));
+        let mut layers = [Some(&self.open), self.committing.as_deref()].into_iter().flatten();
+        if let Some((layer, row)) =
+            pending.or_else(|| layers.find_map(|layer| Some((layer, layer.dots.get(dot)?))))
+        {
+            return Ok(layer.location(dot, row).map(|(hash, key)| (hash, key.clone())));
         }
-        let bytes = dot.to_bytes();
-        let Some(value) = self.store.get(Table::Dots, &bytes)? else { return Ok(None) };
-        let (_, hash, key) = decode_dot(&bytes, &value)?;
-        Ok(Some((hash, key)))
+        let name = dot.to_bytes();
+        let stored = self.store.get(Table::Dots, &name)?;
+        stored.map(|value| decode_dot(&name, &value).map(|(_, hash, key)| (hash, key))).transpose()
     }
 
     /// The live entry of a dot, with its row.
     pub(crate) fn entry(&self, dot: &Dot) -> Result<Option<(RowKey, Entry)>, StoreError> {
-        let Some((_, key)) = self.place(dot)? else { return Ok(None) };
+        let Some((_, key)) = self.location(dot)? else { return Ok(None) };
         let entry = self.row(&key)?.into_iter().find(|entry| entry.dot == *dot);
         Ok(entry.map(|entry| (key, entry)))
     }
 
-    /// Visits live rows from a key on that begin with `prefix`, in key order.
+    /// Visits the live rows that start with `prefix`: from `key` on, or those below it, descending.
     pub(crate) fn scan_rows(
         &self,
         prefix: &[u8],
-        from: &[u8],
+        key: &[u8],
+        is_descending: bool,
         visit: VisitRows<'_>,
     ) -> Result<(), StoreError> {
-        let range = (Bound::Included(from), Bound::Unbounded);
-        let [gathered, leaving] =
-            [&self.gathered, &self.leaving].map(|layer| layer.rows.range::<[u8], _>(range));
-        let scan = |visit: Visit<'_>| self.store.scan(Table::Rows, from, visit);
-        visit_rows(scan, both(gathered, leaving, Ordering::Greater), Ordering::Greater, prefix, visit)
+        let [open, committing] = [Some(&self.open), self.committing.as_deref()]
+            .map(|layer| layer.into_iter().flat_map(|layer| layer.rows.scan(key, is_descending)));
+        let compare = |key: &&RowKey, stored: &[u8]| directed(key.as_bytes().cmp(stored), is_descending);
+        let memory = both(open, committing, is_descending);
+        scan_under(self.stored(Table::Rows, key, is_descending), memory, compare, &mut |seen| match seen {
+            Seen::Memory(key, slot) if key.as_bytes().starts_with(prefix) => Ok(match slot.is_unhashed {
+                true => visit(key, &slot.hashed(key)).is_continue(),
+                false => slot.row.is_empty() || visit(key, &slot.row).is_continue(),
+            }),
+            Seen::Stored(key, value) if key.starts_with(prefix) => {
+                decode_row(key, value).map(|(key, entries)| visit(&key, &entries).is_continue())
+            }
+            _ => Ok(false),
+        })
     }
 
-    /// Visits live rows below a key that begin with `prefix`, in reverse key order.
-    pub(crate) fn scan_rows_back(
-        &self,
-        prefix: &[u8],
-        end: &[u8],
-        visit: VisitRows<'_>,
-    ) -> Result<(), StoreError> {
-        let range = (Bound::Unbounded, Bound::Excluded(end));
-        let [gathered, leaving] =
-            [&self.gathered, &self.leaving].map(|layer| layer.rows.range::<[u8], _>(range).rev());
-        let scan = |visit: Visit<'_>| self.store.scan_back(Table::Rows, end, visit);
-        visit_rows(scan, both(gathered, leaving, Ordering::Less), Ordering::Less, prefix, visit)
-    }
-
-    /// Visits live dots from one on, with their places as they are stored or as memory has them.
+    /// Visits the live dots from `first` on, while the visitor returns `true`.
     pub(crate) fn scan_dots(
         &self,
-        first: &Dot,
-        visit: &mut dyn FnMut(&Dot, Indexed<'_>) -> ControlFlow<()>,
+        first: Dot,
+        visit: &mut dyn FnMut(Dot, Locate<'_>) -> Result<bool, StoreError>,
     ) -> Result<(), StoreError> {
-        let [gathered, leaving] = [&self.gathered, &self.leaving].map(|layer| layer.dots.from(*first));
+        let [open, committing] = [Some(&self.open), self.committing.as_deref()].map(|layer| {
+            layer
+                .into_iter()
+                .flat_map(move |layer| layer.dots.from(first).map(move |(dot, row)| (dot, (layer, row))))
+        });
         let compare = |dot: &Dot, stored: &[u8]| dot.to_bytes().as_slice().cmp(stored);
-        let (memory, mut failed) = (both(gathered, leaving, Ordering::Greater), None);
-        let scan = |visit: Visit<'_>| self.store.scan(Table::Dots, &first.to_bytes(), visit);
-        scan_under(scan, memory, compare, &mut |found| match found {
-            Found::Memory(dot, Some(place)) => visit(&dot, Indexed::Memory(place)),
-            Found::Memory(_, None) => ControlFlow::Continue(()),
-            Found::Stored(key, value) => match Dot::from_bytes(key) {
-                Some(dot) => visit(&dot, Indexed::Stored(value)),
-                None => {
-                    failed = Some(damaged(CodecError::Malformed));
-                    ControlFlow::Break(())
-                }
-            },
-        })?;
-        failed.map_or(Ok(()), Err)
+        let pending =
+            self.pending.live().filter(|(dot, _)| *dot >= first).map(|(dot, row)| (dot, (&self.open, row)));
+        let (memory, name) = (both(pending, both(open, committing, false), false), first.to_bytes());
+        scan_under(self.stored(Table::Dots, &name, false), memory, compare, &mut |seen| match seen {
+            Seen::Memory(_, (_, DEAD)) => Ok(true),
+            Seen::Memory(dot, (layer, row)) => visit(dot, &|| {
+                layer.location(&dot, row).map(|(hash, key)| (hash, key.clone())).ok_or_else(malformed)
+            }),
+            Seen::Stored(key, value) => {
+                let dot = Dot::from_bytes(key).ok_or_else(malformed)?;
+                visit(dot, &|| decode_dot(key, value).map(|(_, hash, key)| (hash, key)))
+            }
+        })
     }
 
-    /// What a row holds, if anybody will ask what it held.
-    fn to_compare(&self, row: &[Entry]) -> Vec<Entry> {
-        if self.lists(row) { row.to_vec() } else { Vec::new() }
-    }
-
-    /// What becomes of a row that holds `before`.
-    fn put_row(&mut self, key: &RowKey, before: &[Entry], row: Row) {
-        if self.lists(before) || self.lists(&row) {
-            self.enter(key, before, &row);
-        }
-        if self.notes_origins {
-            self.gathered.origins.insert(key.clone(), self.acting);
-        }
-        self.gathered.put_row(key.clone(), row);
-        self.recent.push(key);
-    }
-}
-
-/// Shows what a scan of a plain table found.
-fn show_plain(found: Found<'_, &Vec<u8>, &Option<Vec<u8>>>, visit: Visit<'_>) -> ControlFlow<()> {
-    match found {
-        Found::Memory(key, Some(value)) => visit(key, value),
-        Found::Memory(_, None) => ControlFlow::Continue(()),
-        Found::Stored(key, value) => visit(key, value),
-    }
-}
-
-/// Visits rows of the store under those in memory until one does not begin with `prefix`. `later` is how a key compares
-/// with those before it.
-fn visit_rows<'a>(
-    scan: impl FnOnce(Visit<'_>) -> Result<(), StoreError>,
-    memory: impl Iterator<Item = (&'a RowKey, &'a Row)>,
-    later: Ordering,
-    prefix: &[u8],
-    visit: VisitRows<'_>,
-) -> Result<(), StoreError> {
-    let compare = |key: &&RowKey, stored: &[u8]| {
-        let order = key.as_bytes().cmp(stored);
-        if later.is_gt() { order } else { order.reverse() }
-    };
-    let mut failed = None;
-    scan_under(scan, memory, compare, &mut |found| {
-        let key = match &found {
-            Found::Memory(key, _) => key.as_bytes(),
-            Found::Stored(key, _) => key,
-        };
-        if !key.starts_with(prefix) {
-            return ControlFlow::Break(());
-        }
-        match found {
-            Found::Memory(_, Row::Gone) => ControlFlow::Continue(()),
-            Found::Memory(key, row) => visit(key, row),
-            Found::Stored(key, value) => match decode_row(key, value) {
-                Ok((key, entries)) => visit(&key, &entries),
-                Err(error) => {
-                    failed = Some(error);
-                    ControlFlow::Break(())
-                }
-            },
-        }
-    })?;
-    failed.map_or(Ok(()), Err)
-}
-
-/// What the table of dots says of a dot.
-pub(crate) enum Indexed<'a> {
-    Memory(&'a Place),
-    Stored(&'a [u8]),
-}
-
-impl Indexed<'_> {
-    /// It in full.
-    pub(crate) fn place(&self, dot: &Dot) -> Result<Place, StoreError> {
-        match self {
-            Self::Memory(place) => Ok((*place).clone()),
-            Self::Stored(value) => decode_dot(&dot.to_bytes(), value).map(|(_, hash, key)| (hash, key)),
-        }
-    }
-}
-
-/// Reads a stored row with its key.
-pub(crate) fn decode_row(key: &[u8], value: &[u8]) -> Result<(RowKey, Vec<Entry>), StoreError> {
-    let key = RowKey::from_bytes(key).map_err(|_| damaged(CodecError::Malformed))?;
-    let entries = Entry::decode_row(&key, value).map_err(damaged)?;
-    Ok((key, entries))
-}
-
-/// A value of the table of dots: the content hash of the live entry, then its row key.
-pub(crate) fn dot_value(entry: &Entry, key: &RowKey) -> Vec<u8> {
-    let mut value = Vec::with_capacity(16 + key.as_bytes().len());
-    value.extend_from_slice(&entry.hash.0);
-    value.extend_from_slice(key.as_bytes());
-    value
-}
-
-/// Reads the content hash out of a value of the table of dots, and nothing else: trees need no more.
-pub(crate) fn decode_dot_hash(key: &[u8], value: &[u8]) -> Result<(Dot, ContentHash), StoreError> {
-    let hash = value.first_chunk::<16>().map(|hash| ContentHash(*hash));
-    Dot::from_bytes(key).zip(hash).ok_or_else(|| damaged(CodecError::Malformed))
-}
-
-/// Reads a value of the table of dots.
-pub(crate) fn decode_dot(key: &[u8], value: &[u8]) -> Result<(Dot, ContentHash, RowKey), StoreError> {
-    let parts = || {
-        let (hash, row) = value.split_at_checked(16)?;
-        Some((Dot::from_bytes(key)?, ContentHash(cut(hash)), RowKey::from_bytes(row).ok()?))
-    };
-    parts().ok_or_else(|| damaged(CodecError::Malformed))
-}
-
-/// Reads a value of the stage or the table of forks, checked against its hash.
-pub(crate) fn decode_staged(dot: &Dot, value: &[u8]) -> Result<(RowKey, Entry), StoreError> {
-    let staged: bulk::Staged = codec::decode(value).map_err(damaged)?;
-    let sound = staged.entry.dot == *dot && staged.entry.is_intact(&staged.key);
-    if sound { Ok((staged.key, staged.entry)) } else { Err(damaged(CodecError::Malformed)) }
-}
-
-/// A stored thing that does not decode, or is not what its hash says.
-pub(crate) fn damaged(error: CodecError) -> StoreError {
-    StoreError::Damaged(alloc::format!("{error}"))
-}
-
-/// The merge rule over memory and disk. `seen` belongs to the heads, so [`super::Space`] wraps this.
-impl<S: Store> Overlay<S> {
+    /// The first `most` live seqs of a replica within `first..=last`.
     pub(crate) fn live_within(
         &self,
         replica: &ReplicaId,
@@ -438,111 +317,127 @@ impl<S: Store> Overlay<S> {
         last: u64,
         most: usize,
     ) -> Result<Vec<u64>, StoreError> {
-        let mut seqs = Vec::new();
-        if first > last || most == 0 {
-            return Ok(seqs);
+        let (mut seqs, end) = (Vec::new(), Dot::new(*replica, last));
+        if first <= last && most > 0 {
+            self.scan_dots(Dot::new(*replica, first), &mut |dot, _| {
+                seqs.extend((dot <= end).then_some(dot.seq));
+                Ok(dot <= end && seqs.len() < most)
+            })?;
         }
-        let end = Dot::new(*replica, last);
-        self.scan_dots(&Dot::new(*replica, first), &mut |dot, _| {
-            if *dot > end {
-                return ControlFlow::Break(());
-            }
-            seqs.push(dot.seq);
-            if seqs.len() < most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
         Ok(seqs)
     }
-
-    pub(crate) fn insert_entry(&mut self, key: &RowKey, entry: Entry) -> Result<(), StoreError> {
-        let mut row = self.row(key)?;
-        if let Err(at) = row.binary_search_by_key(&entry.dot, |held| held.dot) {
-            self.gathered.put_dot(entry.dot, Some((entry.hash, key.clone())));
-            if row.is_empty() {
-                self.put_row(key, &[], Row::One(entry));
-            } else {
-                let before = self.to_compare(&row);
-                row.insert(at, entry);
-                self.put_row(key, &before, Row::of(row));
-            }
-        }
-        Ok(())
-    }
-
-    /// What a local write does: `live` is all that a row holds, and `entry`, if any, takes its place.
-    pub(crate) fn replace_row(&mut self, key: &RowKey, live: &[Entry], entry: Option<Entry>) {
-        for dead in live {
-            self.gathered.put_dot(dead.dot, None);
-        }
-        if let Some(entry) = &entry {
-            self.gathered.put_dot(entry.dot, Some((entry.hash, key.clone())));
-        }
-        self.put_row(key, live, entry.into());
-    }
-
-    pub(crate) fn remove_dot(&mut self, dot: &Dot) -> Result<Option<(RowKey, Entry)>, StoreError> {
-        let Some((_, key)) = self.place(dot)? else { return Ok(None) };
-        self.gathered.put_dot(*dot, None);
-        let mut row = self.row(&key)?;
-        let at = row.iter().position(|entry| entry.dot == *dot);
-        let before = self.to_compare(&row);
-        let removed = at.map(|at| row.remove(at));
-        self.put_row(&key, &before, Row::of(row));
-        Ok(removed.map(|entry| (key, entry)))
-    }
 }
 
-/// A holder over an overlay and the vector that goes with it.
-pub(crate) struct Held<'a, S> {
-    pub(crate) overlay: &'a mut Overlay<S>,
-    pub(crate) seen: &'a dyn Fn(&Dot) -> bool,
-    /// Rows that changed, for whoever watches.
-    pub(crate) touched: &'a mut Vec<RowKey>,
-    /// What dies, where that is kept.
-    pub(crate) killed: Option<&'a mut Killed>,
-    /// Replicas with two histories, and how many bytes of what such lost are kept.
-    pub(crate) doubtful: &'a dyn Fn(&ReplicaId) -> bool,
-    pub(crate) forks_bytes: &'a mut Option<usize>,
-}
-
-impl<S: Store> Holder for Held<'_, S> {
-    type Error = StoreError;
-
-    fn seen(&self, dot: &Dot) -> bool {
-        (self.seen)(dot)
+/// Writes of rows and dots. They keep the indexes up to date.
+impl<S: Store> Overlay<S> {
+    /// Copies a row into the open layer, unless it is there, and returns its number. Change the row or [unload](Self::unload) it.
+    #[inline]
+    pub(crate) fn load(&mut self, key: &RowKey) -> Result<u32, StoreError> {
+        let position = match self.open.rows.find(key) {
+            Ok(number) => return Ok(number),
+            Err(position) => position,
+        };
+        let row = match self.committing.as_ref().and_then(|layer| layer.rows.get(key)) {
+            Some(slot) => slot.row.clone(),
+            None => self.stored_row(key)?.into(),
+        };
+        Ok(self.open.add_row(position, key, row))
     }
 
-    fn live_within(
-        &self,
-        replica: &ReplicaId,
-        first: u64,
-        last: u64,
-        most: usize,
-    ) -> Result<Vec<u64>, StoreError> {
-        self.overlay.live_within(replica, first, last, most)
+    /// Drops the rows that were loaded since the open layer had this many. They must be unchanged.
+    pub(crate) fn unload(&mut self, rows: usize) {
+        self.open.truncate(rows);
     }
 
-    fn insert(&mut self, key: &RowKey, entry: Entry) -> Result<(), StoreError> {
-        self.touched.push(key.clone());
-        self.overlay.insert_entry(key, entry)
+    /// The entries of a loaded row. A pending entry has no hash.
+    #[inline]
+    pub(crate) fn live(&self, row: u32) -> &[Entry] {
+        &self.open.rows[row].row
     }
 
-    fn remove(&mut self, dot: &Dot) -> Result<(), StoreError> {
-        if let Some((key, _)) = self.overlay.remove_dot(dot)? {
-            self.touched.push(key);
+    /// Replaces all entries of a loaded row with a pending local entry, which has no hash yet, or with none.
+    #[inline]
+    pub(crate) fn replace_row(&mut self, number: u32, row: Row) {
+        for at in 0..self.live(number).len() {
+            self.kill_dot(self.live(number)[at].dot);
         }
-        Ok(())
+        if let Row::One(entry) = &row {
+            self.pending.push(entry.dot, number);
+        }
+        let is_unhashed = !row.is_empty();
+        self.set_row(number, row, is_unhashed);
     }
 
-    fn lose(&mut self, dot: &Dot, how: Loss) -> Result<(), StoreError> {
-        if let Some((key, entry)) = self.overlay.remove_dot(dot)? {
-            if (self.doubtful)(&dot.replica) {
-                self.overlay.keep_loser(&key, &entry, how, self.forks_bytes)?;
-            }
-            if let Some(killed) = &mut self.killed {
-                killed.note(&key, &entry);
-            }
-            self.touched.push(key);
+    /// Computes the hashes of the live pending entries, and adds their dots to the layer. Returns them as puts.
+    pub(crate) fn seal_pending(&mut self) -> Vec<(Dot, &RowKey, &Payload)> {
+        let pending = core::mem::take(&mut self.pending);
+        for (dot, row) in pending.live() {
+            let (key, slot) = self.open.rows.row_mut(row);
+            slot.compute_hash(key);
+            self.open.put_dot(dot, row);
         }
-        Ok(())
+        let (rows, mut puts) = (&self.open.rows, Vec::with_capacity(pending.live().count()));
+        puts.extend(pending.live().filter_map(|(dot, row)| {
+            Some((dot, rows.key(row), &rows[row].row.iter().find(|entry| entry.dot == dot)?.payload))
+        }));
+        puts
+    }
+
+    /// Adds an entry to a row, unless the row has that dot. Returns the number of the row in [`Overlay::changes`].
+    #[inline]
+    pub(crate) fn insert_entry(&mut self, key: &RowKey, entry: Entry) -> Result<Option<u32>, StoreError> {
+        let (rows, dot) = (self.open.rows.len(), entry.dot);
+        let number = self.load_hashed(key)?;
+        let live = self.live(number);
+        let row = match live.binary_search_by_key(&dot, |held| held.dot) {
+            Ok(_) => {
+                self.unload(rows);
+                return Ok(Some(number).filter(|number| (*number as usize) < rows));
+            }
+            Err(_) if live.is_empty() => Row::One(entry),
+            Err(at) => Row::Many([&live[..at], &[entry], &live[at..]].concat()),
+        };
+        self.set_row(number, row, false);
+        self.open.put_dot(dot, number);
+        Ok(Some(number))
+    }
+
+    /// Kills a live dot. Returns the number of its row in [`Overlay::changes`], and its entry.
+    pub(crate) fn remove_dot(&mut self, dot: &Dot) -> Result<Option<(u32, Entry)>, StoreError> {
+        let Some((_, key)) = self.location(dot)? else { return Ok(None) };
+        let number = self.load_hashed(&key)?;
+        let live = self.live(number);
+        let removed = live.iter().find(|entry| entry.dot == *dot).cloned();
+        let rest: Vec<Entry> = live.iter().filter(|entry| entry.dot != *dot).cloned().collect();
+        self.kill_dot(*dot);
+        self.set_row(number, rest.into(), false);
+        Ok(removed.map(|entry| (number, entry)))
+    }
+
+    /// A pending dot is in no store, so it needs no deletion.
+    #[inline]
+    fn kill_dot(&mut self, dot: Dot) {
+        match self.pending.offset(&dot) {
+            Some(offset) => self.pending.rows[offset] = DEAD,
+            None => self.open.put_dot(dot, DEAD),
+        }
+    }
+
+    #[inline]
+    fn load_hashed(&mut self, key: &RowKey) -> Result<u32, StoreError> {
+        let number = self.load(key)?;
+        self.open.rows[number].compute_hash(key);
+        Ok(number)
+    }
+
+    #[inline]
+    fn set_row(&mut self, number: u32, row: Row, is_unhashed: bool) {
+        if self.indexes.may_list(self.live(number), &row) {
+            let (key, before) = (self.open.rows.key(number).clone(), self.live(number).to_vec());
+            self.indexes.update(&mut self.open, &key, &before, &row);
+        }
+        self.recent.push(self.open.rows.key(number));
+        let slot = self.open.set_row(number, row);
+        (slot.origin, slot.is_unhashed) = (self.origin, is_unhashed);
     }
 }

@@ -3,8 +3,6 @@
 use alloc::collections::VecDeque;
 
 use crate::row::RowKey;
-use crate::state::Reader;
-use crate::store::Store;
 
 /// Two full transactions. A row that a peer replaces counts twice.
 const CAPACITY: usize = 4 * crate::limits::DELTA_PUTS;
@@ -42,12 +40,13 @@ impl RecentRows {
         Some(self.keys.range(self.keys.len().checked_sub(count)?..))
     }
 
+    #[inline]
     pub(crate) fn push(&mut self, key: &RowKey) {
         self.end += 1;
-        if self.keys.len() == CAPACITY {
-            self.keys.pop_front();
-        }
         if self.is_enabled || cfg!(target_family = "wasm") {
+            if self.keys.len() == CAPACITY {
+                self.keys.pop_front();
+            }
             self.keys.push_back(key.clone());
         }
     }
@@ -56,20 +55,6 @@ impl RecentRows {
     pub(crate) fn reset(&mut self) {
         self.end += 1;
         self.keys.clear();
-    }
-}
-
-impl<S: Store> Reader<'_, S> {
-    /// The rows that changed last. Its positions are [states](crate::row::ReadRows::state).
-    pub const fn recent_rows(&self) -> &RecentRows {
-        &self.overlay.recent
-    }
-
-    /// The rows that changed since a [state](crate::row::ReadRows::state), with repetitions.
-    ///
-    /// `None` if they are not known: after thousands of changes, a bulk sync or a failed commit, and while rows are not tracked.
-    pub fn changed_since(&self, state: u64) -> Option<impl Iterator<Item = &RowKey>> {
-        self.overlay.recent.since(state)
     }
 }
 

@@ -1,9 +1,8 @@
-//! Chains at the ends of a replica's last deltas, cut: enough to compare two histories where no log reaches.
+//! Chain tags: the shortened chain hashes of a replica's last deltas. They compare two histories beyond the log.
 //!
-//! A head says where a history stands, its tags say how it came there. With them a replica that was away can be told from
-//! one whose store went back in time, and the place where two histories part can be named. Nobody signs tags; whoever
-//! ships false ones can make two signed heads look as if they contradicted each other. That decides what is exchanged,
-//! never who loses an id: an owner compares with the tags that it made itself.
+//! Tags tell a replica that was offline from one whose store was rolled back, and show where two histories diverge. They are
+//! not signed, so a peer can make two signed heads look contradictory. That changes what is exchanged, but it never costs a
+//! replica its id: the owner compares with its own tags.
 
 use alloc::vec::Vec;
 
@@ -16,18 +15,18 @@ use crate::limits::HEAD_TAGS;
 /// The first eight bytes of a chain.
 pub(crate) type ChainTag = [u8; 8];
 
-/// Seqs at which deltas end, rising, with the chain there.
+/// The last seq and the chain tag of some deltas, ascending.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Tags(BoundedVec<(u64, ChainTag), HEAD_TAGS>);
 
 impl Tags {
-    /// Of ends in order: the last ones.
+    /// Keeps the last of these ends.
     pub(crate) fn of(mut ends: Vec<(u64, ChainTag)>) -> Self {
         ends.drain(..ends.len().saturating_sub(HEAD_TAGS));
         Self(BoundedVec::new(ends).expect("cut to the bound"))
     }
 
-    /// Adds the end of a delta; the oldest one gives way.
+    /// Adds the end of a delta, and drops the oldest if there are too many.
     pub(crate) fn push(&mut self, seq: u64, chain: &Chain) {
         let mut ends = core::mem::take(&mut self.0).into_vec();
         ends.push((seq, cut(&chain.0)));
@@ -47,7 +46,7 @@ impl Tags {
             && self.0.last().is_none_or(|(last, _)| *last < seq)
     }
 
-    /// Whether the history passes through a place before its head; nothing where they do not reach back to it.
+    /// Whether the history has a tag at a seq before its head. `None` if the tags do not reach back to it.
     pub(crate) fn pass(&self, seq: u64, tag: &ChainTag) -> Option<bool> {
         let (first, _) = self.0.first()?;
         (*first <= seq).then(|| self.0.contains(&(seq, *tag)))

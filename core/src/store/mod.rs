@@ -10,7 +10,13 @@
 //! Keys sort as bytes. What the bytes mean is the engine's business: see docs/format.md.
 
 mod changes;
+mod dot_map;
+pub(crate) mod format;
+pub(crate) mod layer;
+pub(crate) mod log;
 mod memory;
+mod order;
+mod row_map;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -22,11 +28,12 @@ use core::ops::ControlFlow;
 use thiserror::Error;
 
 use crate::clock::VersionVector;
-use crate::id::ReplicaId;
+use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::RowKey;
 
-pub use changes::Changes;
+pub use changes::{Change, Changes};
 pub use memory::MemoryStore;
+pub(crate) use row_map::RowMap;
 
 /// The version of the storage format that this code writes. Version 1 had no tree; it is made when one is opened.
 /// Heads of versions 1 and 2 had neither tags nor a seal; they get them as their replicas write. Version 3 had neither feed
@@ -87,9 +94,6 @@ impl Table {
     }
 }
 
-/// One change of a commit: the new value, or `None` to remove the key.
-pub type Change = (Table, Vec<u8>, Option<Vec<u8>>);
-
 /// Changes that become durable together. Each key occurs once.
 #[derive(Clone, Debug)]
 pub struct Commit {
@@ -109,12 +113,10 @@ impl Commit {
 
     /// Carries it out in a transaction. On an error nothing of the transaction may become durable.
     pub fn write(&self, transaction: &mut dyn WriteStore) -> Result<Merged, StoreError> {
-        for (table, key, value) in self.changes.iter() {
-            match value {
-                Some(value) => transaction.put(table, key, value)?,
-                None => transaction.delete(table, key)?,
-            }
-        }
+        self.changes.visit(&mut |table, key, value| match value {
+            Some(value) => transaction.put(table, key, value),
+            None => transaction.delete(table, key),
+        })?;
         self.merge.as_ref().map_or_else(|| Ok(Merged::default()), |merge| merge.run(transaction))
     }
 }
@@ -162,6 +164,34 @@ pub trait Store {
 
     /// Visits keys below `end`, descending.
     fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError>;
+
+    /// The seqs and content hashes of the first `most` live dots of a replica, from `first` up to seq `last`.
+    ///
+    /// The hash tree reads these in blocks. By default they come from a scan of [`Table::Dots`].
+    fn content_hashes(
+        &self,
+        first: Dot,
+        last: u64,
+        most: usize,
+    ) -> Result<Vec<(u64, ContentHash)>, StoreError> {
+        scan_hashes(self, first, last, most)
+    }
+}
+
+fn scan_hashes<S: Store + ?Sized>(
+    store: &S,
+    first: Dot,
+    last: u64,
+    most: usize,
+) -> Result<Vec<(u64, ContentHash)>, StoreError> {
+    let mut hashes = Vec::new();
+    format::try_scan(|visit| store.scan(Table::Dots, &first.to_bytes(), visit), &mut |key, value| {
+        let (dot, hash) = format::decode_dot_hash(key, value)?;
+        let is_wanted = dot.replica == first.replica && dot.seq <= last && hashes.len() < most;
+        hashes.extend(is_wanted.then_some((dot.seq, hash)));
+        Ok(is_wanted && hashes.len() < most)
+    })?;
+    Ok(hashes)
 }
 
 /// A store within a transaction: reads see its writes, and all of them become durable together, or none.

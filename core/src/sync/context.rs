@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 
 use crate::boundary::{Config, Now, Output, SessionId};
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::Store;
 use crate::sync::frame;
 use crate::sync::message::Message;

@@ -20,8 +20,9 @@ use crate::codec::BoundedVec;
 use crate::gather::gather;
 use crate::id::{Chain, Dot, ReplicaId, SpaceId};
 use crate::limits::{DELTA_BYTES, FRAME_BYTES};
+use crate::replica::Space;
 use crate::row::{Delta, Deps, DotRuns, Payload, Put, RowKey};
-use crate::state::{Head, Heads, Received, SignedHead, Space};
+use crate::state::{Head, Heads, Received, SignedHead};
 use crate::store::{Store, StoreError};
 use crate::sync::frame::{Killed, Mentions, Row, WireDelta, WireDeps, WirePut};
 use crate::sync::hashed;
@@ -68,8 +69,8 @@ pub(crate) struct Tails {
     heads: BTreeMap<ReplicaId, Tail>,
     /// Replicas that are known from there only.
     tags: BTreeMap<Tag, ReplicaId>,
-    /// Rows that it puts something into.
-    rows: BTreeMap<Dot, RowKey>,
+    /// The seq and the row of each put, ascending.
+    rows: BTreeMap<ReplicaId, Vec<(u64, RowKey)>>,
     /// Some rows were named by dots: of what was replaced there, or is mentioned.
     pub(crate) named: bool,
 }
@@ -82,7 +83,22 @@ impl Tails {
 
     /// Some of it was applied: its rows are found here like others.
     pub(crate) fn on_applied(&mut self, heads: &Heads) {
-        self.rows.retain(|dot, _| !heads.contains(dot));
+        self.rows.retain(|replica, puts| {
+            puts.drain(..puts.partition_point(|(seq, _)| *seq <= heads.seq(replica)));
+            !puts.is_empty()
+        });
+    }
+
+    /// A put replaces those with the same or a higher seq, which belong to another history.
+    fn add_put(&mut self, dot: Dot, key: RowKey) {
+        let puts = self.rows.entry(dot.replica).or_default();
+        while puts.pop_if(|(seq, _)| *seq >= dot.seq).is_some() {}
+        puts.push((dot.seq, key));
+    }
+
+    fn row(&self, dot: &Dot) -> Option<&RowKey> {
+        let puts = self.rows.get(&dot.replica)?;
+        puts.binary_search_by_key(&dot.seq, |(seq, _)| *seq).ok().map(|at| &puts[at].1)
     }
 }
 
@@ -286,7 +302,7 @@ impl<'a, S: Store> Linker<'a, S> {
                 }
             };
             if self.names.is_some() {
-                self.tails.rows.insert(put, key.clone());
+                self.tails.add_put(put, key.clone());
             }
             puts.push(Put { offset: *offset, key, payload });
         }
@@ -325,15 +341,15 @@ impl<'a, S: Store> Linker<'a, S> {
         if !self.may_name {
             return Err(Unlinked::Row);
         }
-        if let Some(row) = self.tails.rows.get(dot) {
+        if let Some(row) = self.tails.row(dot) {
             return Ok(row.clone());
         }
-        if let Some(row) = self.space.live_row(dot)? {
+        if let Some(row) = self.space.overlay.location(dot)?.map(|(_, key)| key) {
             return Ok(row);
         }
         let recent = match &mut self.recent {
             Some(recent) => recent,
-            None => self.recent.insert(self.space.recent_rows()?),
+            None => self.recent.insert(self.space.recent_puts()?),
         };
         recent.get(dot).cloned().ok_or(Unlinked::Row)
     }

@@ -5,7 +5,8 @@ use core::ops::{ControlFlow, Range};
 
 use crate::clock::VersionVector;
 use crate::id::ReplicaId;
-use crate::state::{LogRecord, Space};
+use crate::replica::Space;
+use crate::store::log::LogRecord;
 use crate::store::{Store, StoreError};
 use crate::sync::message::{Deltas, Intro, Previous};
 use crate::sync::pack::{Known, Packer};
@@ -44,7 +45,7 @@ pub(super) fn pack_log<S: Store>(
             let head = (seq == 0).then(|| space.durable.heads.get(&replica)).flatten();
             let intro = head.map(|head| Intro { device: head.device, nonce: head.nonce });
             let seen = |row: &[u8]| space.dot_seen(row, peer);
-            let known = Known { replaced: &space.replaced, seen: &seen };
+            let known = Known { replaced: &space.log.replaced, seen: &seen };
             packer.push(&record, previous(&record, seq), intro, may_name.then_some(&known));
             peer.observe(replica, record.delta.last_seq());
             ends.insert(replica, record.delta.last_seq());

@@ -71,6 +71,16 @@ pub fn decode_element(bytes: &[u8]) -> Result<Value, ValueError> {
     })
 }
 
+/// The tag and the content of a text or of bytes, so that a caller can encode them without an allocation.
+#[inline]
+pub(crate) fn flat(value: &Value) -> Option<(u8, &[u8])> {
+    match value {
+        Value::Text(text) => Some((TEXT, text.as_bytes())),
+        Value::Bytes(bytes) => Some((BYTES, bytes)),
+        _ => None,
+    }
+}
+
 fn tagged(tag: u8, content: &[u8]) -> Result<Vec<u8>, ValueError> {
     if content.len() >= KEY_BYTES {
         return Err(ValueError::ElementTooLong);

@@ -53,6 +53,7 @@ use thiserror::Error;
 use crate::error::CodecError;
 use crate::limits::{KEY_BYTES, PAYLOAD_BYTES, VALUE_DEPTH};
 
+pub(crate) use element::flat;
 pub use element::{decode_element, encode_element};
 pub use form::Millis;
 pub(crate) use order::ORDER;

@@ -3,6 +3,7 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use rejoin_core::id::{ContentHash, Dot};
 use rejoin_core::store::{Changes, Commit, MemoryStore, Merged, Store, StoreError, Table, Visit};
 
 use super::journal::Journal;
@@ -157,6 +158,19 @@ impl Store for Storage {
             #[cfg(not(target_family = "wasm"))]
             Self::Disk(store) => store.scan_back(table, end, visit),
             Self::Memory(store) => store.scan_back(table, end, visit),
+        }
+    }
+
+    fn content_hashes(
+        &self,
+        first: Dot,
+        last: u64,
+        most: usize,
+    ) -> Result<Vec<(u64, ContentHash)>, StoreError> {
+        match self {
+            #[cfg(not(target_family = "wasm"))]
+            Self::Disk(store) => store.content_hashes(first, last, most),
+            Self::Memory(store) => store.content_hashes(first, last, most),
         }
     }
 }

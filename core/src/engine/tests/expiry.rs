@@ -4,8 +4,8 @@ use core::time::Duration;
 
 use super::*;
 use crate::crdt::{LwwMapView, LwwRegisterView, OrSetView};
+use crate::inspect::Moment;
 use crate::row::RowKey;
-use crate::state::Moment;
 use crate::value::Value;
 
 const HOUR: u64 = 60 * 60 * 1000;

@@ -229,7 +229,7 @@ fn deltas_queue_behind_a_slow_disk_until_the_sender_is_disconnected() {
             write(&mut pair.engines[0], row, &"x".repeat(200_000));
             pair.drain(0);
             pair.carry(1, |_, _| {});
-            assert!(pair.engines[1].space.overlay.dirty_bytes() < GATHERED_BYTES + 300_000);
+            assert!(pair.engines[1].space.overlay.changes().bytes() < GATHERED_BYTES + 300_000);
         }
         let closed: &[_] = if cut { &[(1, Reason::Misbehaved)] } else { &[] };
         assert_eq!(pair.closed, closed);

@@ -172,7 +172,7 @@ fn unpublished_deltas_are_renamed_after_the_merge() {
             (Some(own), 0),
             "the rename waits"
         );
-        assert!(pair.engines[1].space.is_parting(), "publishing is paused");
+        assert!(pair.engines[1].space.is_sending_paused(), "publishing is paused");
         let commit = if fails { fail(&mut pair, &commit) } else { commit };
         pair.persist(1, &commit);
         pair.held = None;
@@ -181,7 +181,7 @@ fn unpublished_deltas_are_renamed_after_the_merge() {
         assert_ne!(pair.engines[1].replica(), Some(own));
         assert_eq!(pair.engines[1].stats().renames, 1);
         assert_eq!(row(&pair, 8), [b"b, during"]);
-        assert!(!pair.engines[1].space.is_parting());
+        assert!(!pair.engines[1].space.is_sending_paused());
         pair.carry(1, |_, _| {});
         pair.meet(2, |_, _| {});
         assert_eq!(row(&pair, 0), [b"a"]);

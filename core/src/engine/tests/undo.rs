@@ -6,7 +6,7 @@ mod types;
 use super::*;
 use crate::crdt::{LwwMapView, OrSetView, PnCounterView};
 use crate::limits::{DELTA_PUTS, UNDO_BYTES};
-use crate::state::Transaction;
+use crate::replica::Transaction;
 
 type Tx<'a> = Transaction<'a, MemoryStore>;
 

@@ -1,7 +1,7 @@
 //! Tests of the changes in a commit, and of local changes that peers lack.
 
 use super::*;
-use crate::state::arrived;
+use crate::state::log::arrived;
 
 #[test]
 fn the_oldest_change_that_others_lack_is_found_in_the_log() {

@@ -8,8 +8,9 @@ use rejoin_testkit::properties;
 use super::*;
 use crate::crdt::OrSetView;
 use crate::id::ReplicaId;
+use crate::replica::Transaction;
 use crate::row::RowKey;
-use crate::state::{LogRecord, Transaction};
+use crate::store::log::LogRecord;
 use crate::sync::deltas::{Linker, Tails, Unlinked};
 use crate::sync::message::{Deltas, Intro, Key, Name};
 use crate::sync::pack::{Known, Packer, short};
@@ -54,7 +55,7 @@ pub(super) const KEY: Key = Key([9; 8]);
 pub(super) fn packed(pair: &Pair, records: &[LogRecord], may_name: bool) -> Deltas {
     let (space, peer) = (&pair.engines[0].space, pair.engines[1].version_vector());
     let seen = |row: &[u8]| space.dot_seen(row, &peer);
-    let known = Known { replaced: &space.replaced, seen: &seen };
+    let known = Known { replaced: &space.log.replaced, seen: &seen };
     let mut packer = Packer::new(Some(KEY));
     for record in records {
         let replica = record.delta.replica;
@@ -101,7 +102,7 @@ properties! {
         pair.save();
         let records = records(&pair.engines[0], from);
         let canonical: Vec<Vec<u8>> = records.iter().map(|record| record.delta.encode()).collect();
-        let replaced = &pair.engines[0].space.replaced;
+        let replaced = &pair.engines[0].space.log.replaced;
         let named = packed(&pair, &records, true);
         // All writes are still in the logs, so no key has to be requested.
         let (bytes, count) = unpacked(&pair, &named, true).ok().unwrap();

@@ -1,11 +1,11 @@
-//! Nodes that are no longer kept, where a topmost one moves or a leaf takes the place of what is below it.
+//! Removes stored nodes when the top of a tree moves, or when a leaf replaces its descendants.
 
 use super::{LiveTree, Range};
 use crate::store::{Store, StoreError};
 use crate::tree::RADIX_BITS;
 
 impl LiveTree {
-    /// The topmost node moves up as a replica writes; where it is a leaf, nothing may be left of those that were.
+    /// The top moves up as a replica writes. If the new top is a leaf, the former tops must go.
     pub(super) fn forget_former_tops<S: Store>(
         &mut self,
         store: &S,
@@ -19,7 +19,7 @@ impl LiveTree {
             .try_for_each(|bits| self.forget(store, Range { bits, ..*range }))
     }
 
-    /// Drops what is kept of topmost nodes above `top`, and all below them that is not below `top` too.
+    /// Drops the former tops above `top`, and their descendants outside `top`.
     pub(super) fn forget_above<S: Store>(&mut self, store: &S, top: &Range) -> Result<(), StoreError> {
         for bits in (top.bits + RADIX_BITS..=u64::BITS).step_by(RADIX_BITS as usize) {
             let former = Range { bits, ..*top };

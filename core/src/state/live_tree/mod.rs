@@ -1,9 +1,8 @@
-//! The trees over live dots, kept on disk: a root costs what changed since the last one, not what is there.
+//! The stored hash trees over live dots. A root costs what has changed since the last one.
 //!
-//! Hashing waits until somebody asks. A commit only marks the blocks of 256 seqs whose dots it changes, in the store and
-//! in memory; asking for a live root computes the nodes above marked blocks, from what is durable, and the next commit
-//! that leaves anyway takes them along and drops the marks. So a store that is opened reads one node for each replica,
-//! and after a crash at worst the marked blocks again.
+//! Hashing is lazy. A commit only marks the blocks of 256 seqs whose dots it changes. A request for a root recomputes the
+//! nodes above the marked blocks, and the next commit stores them and drops the marks. So opening a store reads one node
+//! for each replica, and after a crash at most the marked blocks.
 //!
 //! | key in [`Table::Tree`] | value |
 //! |---|---|
@@ -22,11 +21,10 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
-use crate::codec;
-use crate::error::CodecError;
+use crate::codec::number;
 use crate::gather::gather;
 use crate::id::{ContentHash, Dot, ReplicaId};
-use crate::state::overlay::{self, decode_dot_hash};
+use crate::store::format::{damaged, malformed, try_scan};
 use crate::store::{Store, StoreError, Table};
 use crate::tree::{self, RADIX_BITS};
 
@@ -35,23 +33,37 @@ pub(crate) use range::Range;
 
 /// A block covers `2^BLOCK_BITS` seqs: the smallest range that may be too full for a leaf has children of this size.
 const BLOCK_BITS: u32 = 8;
-/// So many blocks out of date are brought up to date by the next commit even if nobody asks: marks take memory. Where fewer dots are
-/// live than that, as with many writes to few keys, so many more than there are dots and replicas: that costs next to nothing.
+/// Marks take memory, so a commit updates the tree once it has this many. A small space may have only a few more marks than
+/// live dots and replicas, because its update is cheap.
 const MARKS: usize = 65_536;
 const MARKS_BEYOND_DOTS: usize = 64;
 
-/// No replica writes so much: this block is marked where less is known of one than before.
+/// No replica reaches this block. Its mark means that the replica's seq has decreased.
 const LAST_BLOCK: u64 = u64::MAX >> BLOCK_BITS;
 
 const MARK: u8 = 0;
 const NODE: u8 = 1;
 
-/// One node as it is kept.
+/// A stored node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LiveNode {
     /// Live dots below.
     pub(crate) count: u64,
     pub(crate) hash: [u8; 32],
+}
+
+impl LiveNode {
+    fn encode(&self) -> Vec<u8> {
+        let mut value = Vec::with_capacity(40);
+        number::push(&mut value, self.count);
+        value.extend_from_slice(&self.hash);
+        value
+    }
+
+    fn decode(mut value: &[u8]) -> Result<Self, StoreError> {
+        let count = number::take(&mut value).map_err(damaged)?;
+        Ok(Self { count, hash: value.try_into().map_err(|_| malformed())? })
+    }
 }
 
 type Block = (ReplicaId, u64);
@@ -61,14 +73,10 @@ fn block_of(dot: &Dot) -> Block {
 }
 
 fn mark_key((replica, block): &Block) -> Vec<u8> {
-    let mut key = Vec::with_capacity(25);
-    key.push(MARK);
-    key.extend_from_slice(replica.as_bytes());
-    key.extend_from_slice(&block.to_be_bytes());
-    key
+    [&[MARK][..], &Dot::new(*replica, *block).to_bytes()].concat()
 }
 
-/// What a commit on its way writes into the table of the tree.
+/// The changes of the table `tree` in one commit.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TreeChanges {
     touched: BTreeSet<Block>,
@@ -91,20 +99,20 @@ impl TreeChanges {
     }
 }
 
-/// See the module page. All of it is about durable states.
+/// See the module page. It describes the durable state.
 #[derive(Debug)]
 pub(crate) struct LiveTree {
     /// Most live dots in a leaf.
     leaf_dots: usize,
-    /// Most live dots that any replica was seen to have, when its root was asked for.
+    /// The largest number of live dots that a computed root had.
     most_live: usize,
     /// Blocks whose nodes are out of date.
     stale: BTreeSet<Block>,
     /// Blocks with a mark in the store.
     marked: BTreeSet<Block>,
-    /// Those that are one and not the other: what the next commit sets right.
+    /// Blocks that are stale or marked, but not both. The next commit corrects their marks.
     odd: BTreeSet<Block>,
-    /// Nodes that were computed and are not in the store yet; nothing for those that are to go.
+    /// Computed nodes that are not stored yet. `None` removes a node.
     unsaved: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
 }
 
@@ -112,29 +120,18 @@ impl LiveTree {
     /// Reads the marks.
     pub(crate) fn open<S: Store>(store: &S, leaf_dots: usize) -> Result<Self, StoreError> {
         let mut marked = BTreeSet::new();
-        let mut failed = None;
-        store.scan(Table::Tree, &[MARK], &mut |key, _| {
-            if key.first() != Some(&MARK) {
-                return ControlFlow::Break(());
-            }
-            let parts = key.get(1..17).and_then(|id| <[u8; 16]>::try_from(id).ok());
-            let block = key.get(17..).and_then(|block| <[u8; 8]>::try_from(block).ok());
-            match parts.zip(block) {
-                Some((id, block)) => {
-                    marked.insert((ReplicaId::from_bytes(id), u64::from_be_bytes(block)));
-                    ControlFlow::Continue(())
-                }
-                None => {
-                    failed = Some(overlay::damaged(CodecError::Malformed));
-                    ControlFlow::Break(())
-                }
-            }
+        try_scan(|visit| store.scan(Table::Tree, &[MARK], visit), &mut |key, _| {
+            let Some(mark) = key.strip_prefix(&[MARK]) else { return Ok(false) };
+            // A mark has the form of a dot.
+            let Dot { replica, seq: block } = Dot::from_bytes(mark).ok_or_else(malformed)?;
+            marked.insert((replica, block));
+            Ok(true)
         })?;
         let (stale, odd, unsaved) = (marked.clone(), BTreeSet::new(), BTreeMap::new());
-        failed.map_or(Ok(Self { leaf_dots, most_live: 0, stale, marked, odd, unsaved }), Err)
+        Ok(Self { leaf_dots, most_live: 0, stale, marked, odd, unsaved })
     }
 
-    /// For a store that has dots and no tree: everything is out of date. Reads the index of dots.
+    /// For a store without a tree: marks every block that has a dot as stale.
     pub(crate) fn over_all_dots<S: Store>(store: &S, leaf_dots: usize) -> Result<Self, StoreError> {
         let mut stale = BTreeSet::new();
         store.scan(Table::Dots, &[], &mut |key, _| {
@@ -150,8 +147,8 @@ impl LiveTree {
         self.leaf_dots
     }
 
-    /// Others have changed dots in the store and marked where: all that is marked there is out of date. Says whose.
-    pub(crate) fn adopt<S: Store>(&mut self, store: &S) -> Result<BTreeSet<ReplicaId>, StoreError> {
+    /// Reads the marks that a merge has stored. Returns their replicas.
+    pub(crate) fn reload<S: Store>(&mut self, store: &S) -> Result<BTreeSet<ReplicaId>, StoreError> {
         let marked = Self::open(store, self.leaf_dots)?.marked;
         for block in &marked {
             self.marked.insert(*block);
@@ -161,16 +158,16 @@ impl LiveTree {
         Ok(gather(marked.into_iter().map(|(replica, _)| replica)))
     }
 
-    /// Whether there is so much to bring up to date that it should be done. A root costs a little for each of the `replicas`.
+    /// Whether enough blocks are stale to update the tree. A root also costs a little for each replica.
     pub(crate) fn is_full(&self, replicas: usize) -> bool {
         self.stale.len() > MARKS.min(self.most_live + replicas + MARKS_BEYOND_DOTS)
     }
 
-    /// What a commit that changes `dots` is to write besides.
+    /// The marks and nodes for a commit that changes `dots`.
     pub(crate) fn changes(&self, dots: impl Iterator<Item = Dot>) -> TreeChanges {
-        let mut blocks: Vec<Block> = dots.map(|dot| block_of(&dot)).collect();
-        blocks.dedup();
-        let touched = gather(blocks);
+        let mut last = None;
+        let touched =
+            gather(dots.map(|dot| block_of(&dot)).filter(|block| last.replace(*block) != Some(*block)));
         let is_marked = |block: &&Block| self.marked.contains(*block);
         let unmarked = self.odd.difference(&touched).filter(is_marked).copied().collect();
         let marked = self.odd.union(&touched).filter(|block| !is_marked(block)).copied().collect();
@@ -234,25 +231,22 @@ impl LiveTree {
         self.stale.range((*replica, 0)..=(*replica, u64::MAX))
     }
 
-    /// Whether a node is hashed as one list of dots, and has nothing below.
+    /// A leaf is hashed as one list of dots.
     pub(crate) const fn is_leaf(&self, node: &LiveNode) -> bool {
         node.count <= self.leaf_dots as u64
     }
 
-    /// A node that is up to date; nothing where nothing is live, or where an ancestor is a leaf.
+    /// An up-to-date node. `None` if no dot is live there, or if an ancestor is a leaf.
     pub(crate) fn node<S: Store>(&self, store: &S, range: &Range) -> Result<Option<LiveNode>, StoreError> {
         let key = range.key();
         let value = match self.unsaved.get(&key) {
             Some(value) => value.clone(),
             None => store.get(Table::Tree, &key)?,
         };
-        let decode = |value: Vec<u8>| codec::decode(&value).map_err(overlay::damaged);
-        let node: Option<(u64, [u8; 32])> = value.map(decode).transpose()?;
-        Ok(node.map(|(count, hash)| LiveNode { count, hash }))
+        value.map(|value| LiveNode::decode(&value)).transpose()
     }
 
-    /// The node of a range as it would be if its replica had written nothing after `upto`; everything must be up to
-    /// date. Costs the path to `upto`, not what lies below it.
+    /// The node of a range without the dots above `upto`. The tree must be up to date. It costs only the path to `upto`.
     pub(crate) fn bounded<S: Store>(
         &self,
         store: &S,
@@ -291,11 +285,10 @@ impl LiveTree {
     }
 
     fn keep(&mut self, range: &Range, node: Option<LiveNode>) {
-        self.unsaved.insert(range.key(), node.map(|node| codec::encode(&(node.count, node.hash))));
+        self.unsaved.insert(range.key(), node.map(|node| node.encode()));
     }
 
-    /// Brings the node of a range up to date, given the blocks in it that are not. `inner` says that its parent was an
-    /// inner node before: then a node that is not kept has nothing live below it.
+    /// Updates the node of a range, given its stale blocks. If the parent was an `inner` node, a missing node has no live dots.
     fn refresh<S: Store>(
         &mut self,
         store: &S,
@@ -359,7 +352,7 @@ fn leaf(dots: &[(u64, ContentHash)]) -> Option<LiveNode> {
 /// The live dots of a range.
 pub(crate) enum Live {
     All(Vec<(u64, ContentHash)>),
-    /// There are more than was asked for.
+    /// There are more than the limit.
     More,
 }
 
@@ -370,20 +363,7 @@ pub(crate) fn scan_live<S: Store>(
     upto: u64,
     most: usize,
 ) -> Result<Live, StoreError> {
-    let mut dots = Vec::new();
-    let mut failed = None;
-    let last = range.last().min(upto);
-    store.scan(Table::Dots, &Dot::new(range.replica, range.first()).to_bytes(), &mut |key, value| {
-        match decode_dot_hash(key, value) {
-            Ok((dot, _)) if dot.replica != range.replica || dot.seq > last => return ControlFlow::Break(()),
-            Ok((dot, hash)) => dots.push((dot.seq, hash)),
-            Err(error) => failed = Some(error),
-        }
-        if failed.is_some() || dots.len() > most { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
-    match failed {
-        Some(error) => Err(error),
-        None if dots.len() > most => Ok(Live::More),
-        None => Ok(Live::All(dots)),
-    }
+    let first = Dot::new(range.replica, range.first());
+    let dots = store.content_hashes(first, range.last().min(upto), most.saturating_add(1))?;
+    Ok(if dots.len() > most { Live::More } else { Live::All(dots) })
 }

@@ -19,7 +19,7 @@ impl Range {
         Self { replica, bits: tree::top_bits(seq), index: 0 }
     }
 
-    /// A range that exists: aligned, and within what seqs there are.
+    /// `None` unless the range is aligned and within 64 bits.
     pub(crate) fn new(replica: ReplicaId, bits: u32, index: u64) -> Option<Self> {
         let whole = bits == u64::BITS && index == 0;
         let part = bits < u64::BITS && bits.is_multiple_of(RADIX_BITS) && index <= u64::MAX >> bits;
@@ -34,7 +34,7 @@ impl Range {
         if self.bits == u64::BITS { u64::MAX } else { self.first() | ((1 << self.bits) - 1) }
     }
 
-    /// Its sixteen parts; none of a single seq, whatever a damaged store says of it.
+    /// Its sixteen parts. A single seq has none, even if a damaged store claims so.
     pub(crate) fn children(self) -> impl Iterator<Item = (u8, Self)> {
         let parts = if self.bits == 0 { 0 } else { 1_u8 << RADIX_BITS };
         (0..parts).map(move |child| (child, self.child(child)))

@@ -9,7 +9,7 @@ use rejoin_testkit::properties;
 use super::*;
 use crate::Timestamp;
 use crate::row::{Entry, Kind, Object, Payload};
-use crate::state::overlay::dot_value;
+use crate::store::format::dot_value;
 use crate::store::{Commit, MemoryStore};
 
 #[derive(Clone, Debug)]
@@ -67,7 +67,8 @@ fn commit(store: &mut MemoryStore, tree: &mut LiveTree, put: bool, run: (u8, u16
     let (number, first, len) = run;
     let dots: Vec<Dot> = (first..=first + len).map(|seq| Dot::new(replica(number), u64::from(seq))).collect();
     let changes = tree.changes(dots.iter().copied());
-    let entry = |dot: &Dot| dot_value(&Entry::new(&key, *dot, Timestamp(1), Payload::default()), &key);
+    let entry =
+        |dot: &Dot| dot_value(&Entry::new(&key, *dot, Timestamp(1), Payload::default()).hash, key.as_bytes());
     let dots = dots.iter().map(|dot| (Table::Dots, dot.to_bytes().to_vec(), put.then(|| entry(dot))));
     let rows = changes.rows().map(|(key, value)| (Table::Tree, key, value));
     let commit = Commit::new(0, dots.chain(rows).collect());

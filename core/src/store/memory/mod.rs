@@ -1,39 +1,47 @@
-//! A store in memory: for tests, for the simulator's disks, for nodes that keep nothing.
+//! A store in memory: for pages, for tests, and for nodes that keep nothing.
 //!
-//! It holds whatever bytes it is given. What has the form that the engine gives to rows and dots is kept packed: a row
-//! as one record ([`rows`]), a dot as the number of the record that its value repeats ([`dots`]). Everything else, also a
-//! dot that says something else than the rows do, lies in plain sorted maps.
+//! It holds whatever bytes it is given. A well-formed row is one [record](records). A dot that agrees with its row is only
+//! the number of that record. All other keys lie in plain sorted maps.
 
-mod dots;
-mod order;
 mod records;
-mod rows;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
-use alloc::collections::{BTreeMap, BTreeSet};
+use alloc::collections::BTreeMap;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Ordering;
 use core::fmt;
-use core::ops::Bound;
+use core::ops::{Bound, ControlFlow};
 
-use crate::gather::gather;
 use crate::id::{ContentHash, Dot};
-use crate::store::{Change, Changes, Commit, Merged, Store, StoreError, Table, Visit, WriteStore};
-use dots::Dots;
-use records::key_and_entries;
-use rows::Rows;
+use crate::row::stored::{StoredEntries, StoredEntry, write_entries};
+use crate::row::{DeltaBytes, Entry, take_put};
+use crate::store::dot_map::DotMap;
+use crate::store::format::{dot_value, write_dot};
+use crate::store::layer::{DEAD, Layer, Row};
+use crate::store::log::StoredDelta;
+use crate::store::order::{Order, Position};
+use crate::store::{Changes, Commit, Merged, Store, StoreError, Table, Visit, scan_hashes};
+use records::{Record, Records};
+use transaction::Transaction;
 
-/// Rows that a scan of dots fetches at once: a processor waits for about as many at one time, and for no more.
-const FETCHED: usize = 32;
+/// Rows refer to a logged delta if it has this many puts. For fewer, the reference costs more than the copies.
+const SHARED_PUTS: usize = if cfg!(test) { 2 } else { 8 };
 
-/// Sorted tables. Cloning it takes an image of a disk.
+/// Sorted tables. A clone is an image of a disk.
 #[derive(Clone, Default)]
 pub struct MemoryStore {
-    rows: Rows,
-    dots: Dots,
-    /// All other tables, and what of those two has any other form.
-    plain: [BTreeMap<Vec<u8>, Vec<u8>>; Table::ALL.len()],
+    records: Records,
+    /// The numbers of the records, by row key.
+    rows: Order,
+    /// The record that holds the entry of each dot.
+    dots: DotMap,
+    /// The other tables, and the rows and dots of any other form.
+    plain: [BTreeMap<Vec<u8>, Arc<[u8]>>; Table::ALL.len()],
+    /// The keys of the log whose values are shared with records.
+    shared: BTreeMap<Vec<u8>, u32>,
 }
 
 impl MemoryStore {
@@ -42,192 +50,317 @@ impl MemoryStore {
         Self::default()
     }
 
-    /// Applies a commit, all of it or, on an error, nothing. Only a merge over tables that are damaged can fail.
+    /// Applies all of a commit or, on an error, nothing. Only a merge over damaged tables can fail.
     pub fn apply(&mut self, commit: &Commit) -> Result<Merged, StoreError> {
         if commit.merge.is_none() {
-            self.apply_listed(&commit.changes);
+            self.apply_changes(&commit.changes);
             return Ok(Merged::default());
         }
-        let mut undoing = Undoing { store: self, before: Vec::new() };
-        let result = commit.write(&mut undoing);
-        if result.is_err() {
-            undoing.undo();
-        }
-        result
+        let mut transaction = Transaction::new(self);
+        commit.write(&mut transaction).inspect_err(|_| transaction.roll_back())
     }
 
-    /// What a commit would change, its merge included, each key once; and what that did. Nothing is changed.
+    /// Returns the changes that a commit and its merge would make, each key once, and the merge's result. Changes nothing.
     pub fn changes_of(&mut self, commit: &Commit) -> Result<(Changes, Merged), StoreError> {
         if commit.merge.is_none() {
             return Ok((commit.changes.clone(), Merged::default()));
         }
-        let mut undoing = Undoing { store: self, before: Vec::new() };
-        let merged = commit.write(&mut undoing);
-        let keys: BTreeSet<(Table, Vec<u8>)> =
-            gather(undoing.before.iter().map(|(table, key, _)| (*table, key.clone())));
-        let mut changes = Changes::default();
-        for (table, key) in keys {
-            changes.push(table, &key, undoing.get(table, &key)?.as_deref());
-        }
-        undoing.undo();
-        Ok((changes, merged?))
+        let mut transaction = Transaction::new(self);
+        let merged = commit.write(&mut transaction);
+        let changes = transaction.changes();
+        transaction.roll_back();
+        Ok((changes?, merged?))
     }
 
-    /// Each key occurs once, so the order is free. Dots go before their rows and come after them: otherwise they would be
-    /// plain for a moment.
-    fn apply_listed(&mut self, changes: &Changes) {
-        for (table, key, value) in changes.iter() {
-            if table == Table::Dots && value.is_none() {
-                self.remove_dot(key);
-            }
+    /// Dots are removed before their rows and added after them. Otherwise they would be plain for a moment.
+    fn apply_changes(&mut self, changes: &Changes) {
+        if let Some(layer) = changes.layer() {
+            return self.apply_layer(layer);
         }
-        let mut put = Vec::new();
-        for (table, key, value) in changes.iter().filter(|(table, ..)| *table != Table::Dots) {
-            let row = self.change(table, key, value);
-            put.extend(row.into_iter().flat_map(|row| self.rows.dots(row).map(move |dot| (dot, row))));
-        }
-        // Seqs compare faster than replica ids, and most of these have one replica.
-        let order = |dot: &Dot| (dot.seq, dot.replica);
-        put.sort_unstable_by_key(|(dot, _)| order(dot));
-        for (table, key, value) in changes.iter() {
-            if let (Table::Dots, Some(value)) = (table, value) {
-                let dot = Dot::from_bytes(key);
-                let row =
-                    dot.and_then(|dot| put.binary_search_by_key(&order(&dot), |(dot, _)| order(dot)).ok());
-                self.put_dot(key, value, row.map(|at| put[at].1));
+        for step in 0..3 {
+            for (table, key, value) in changes.iter() {
+                if step == if table == Table::Dots { 2 * u8::from(value.is_some()) } else { 1 } {
+                    self.change(table, key, value);
+                }
             }
         }
     }
 
-    /// Sets or removes a key. The number of the row, where one was put.
-    fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) -> Option<u32> {
+    /// Does the same as [`Self::apply_changes`], without encoding and parsing.
+    fn apply_layer(&mut self, layer: &Layer) {
+        let has_plain_dots = !self.plain[Table::Dots as usize].is_empty();
+        for (dot, row) in layer.dots.iter() {
+            if row == DEAD {
+                self.dots.remove(&dot);
+            }
+            if has_plain_dots {
+                self.remove_plain(Table::Dots, &dot.to_bytes());
+            }
+        }
+        for table in Table::ALL {
+            layer.table(table).iter().for_each(|(key, value)| self.change(table, key, value.as_deref()));
+        }
+        let mut shared = alloc::vec![None; layer.rows.len()];
+        for key in layer.table(Table::Log).keys() {
+            self.share_delta(key, layer, &mut shared);
+        }
+        let mut numbers = alloc::vec![0; layer.rows.len()];
+        for row in layer.rows.numbers() {
+            let key = layer.rows.key(row).as_bytes();
+            let record = match (shared[row as usize].take(), &layer.rows[row].row) {
+                (Some(record), _) => record,
+                (None, Row::One(entry)) => self.records.pack(key, &[entry.stored()]),
+                (None, Row::Many(all)) => {
+                    self.records.pack(key, &all.iter().map(Entry::stored).collect::<Vec<_>>())
+                }
+                (None, Row::Empty) => {
+                    self.remove_row(key);
+                    continue;
+                }
+            };
+            numbers[row as usize] = self.put_record(key, record);
+        }
+        for (dot, row) in layer.dots.iter().filter(|(_, row)| *row != DEAD) {
+            self.dots.insert(dot, numbers[row as usize]);
+            // A row that was replaced may have left this dot behind.
+            if !self.plain[Table::Dots as usize].is_empty() {
+                self.remove_plain(Table::Dots, &dot.to_bytes());
+            }
+        }
+    }
+
+    /// Makes records for the rows of a layer that hold exactly one put of a delta in the log.
+    fn share_delta(&mut self, key: &[u8], layer: &Layer, records: &mut [Option<Record>]) -> Option<()> {
+        let value = Arc::clone(self.plain[Table::Log as usize].get(key)?);
+        let DeltaBytes { start, puts, mut rest, .. } =
+            DeltaBytes::parse(StoredDelta::decode(&value).ok()?.delta).ok()?;
+        if puts < SHARED_PUTS {
+            return None;
+        }
+        let delta = self.records.share(Arc::clone(&value), start, puts);
+        self.shared.insert(key.to_vec(), delta);
+        let mut live = layer.dots.seqs_from(start.dot(0)).peekable();
+        for _ in 0..puts {
+            // The delta is the end of the value.
+            let at = u32::try_from(value.len() - rest.len()).ok()?;
+            let (offset, key, payload) = take_put(&mut rest).ok()?;
+            let dot = start.dot(offset);
+            while let Some((_, row)) = live.next_if(|(seq, _)| *seq <= dot.seq) {
+                if row != DEAD
+                    && let Row::One(entry) = &layer.rows[row].row
+                    && (entry.dot, entry.timestamp()) == (dot, start.timestamp)
+                    && (layer.rows.key(row).as_bytes(), &*entry.payload) == (key, payload)
+                {
+                    records[row as usize] = Records::refer(delta, at, entry.hash);
+                }
+            }
+        }
+        Some(())
+    }
+
+    /// Sets or removes a key.
+    fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
+        if table == Table::Log
+            && let Some(delta) = self.shared.remove(key)
+        {
+            self.records.unshare(delta);
+        }
         match (table, value) {
-            (Table::Rows, Some(value)) => return self.put_row(key, value),
+            (Table::Rows, Some(value)) => self.put_row(key, value),
             (Table::Rows, None) => self.remove_row(key),
-            (Table::Dots, Some(value)) => self.put_dot(key, value, None),
-            (Table::Dots, None) => self.remove_dot(key),
+            (Table::Dots, _) => self.change_dot(key, value),
             (_, Some(value)) => self.put_plain(table, key, value),
             (_, None) => self.remove_plain(table, key),
         }
-        None
     }
 
     fn put_plain(&mut self, table: Table, key: &[u8], value: &[u8]) {
-        self.plain[table as usize].insert(key.to_vec(), value.to_vec());
+        self.plain[table as usize].insert(key.to_vec(), value.into());
     }
 
     fn remove_plain(&mut self, table: Table, key: &[u8]) {
         self.plain[table as usize].remove(key);
     }
 
-    fn put_row(&mut self, key: &[u8], value: &[u8]) -> Option<u32> {
-        let Some((row, before)) = self.rows.put(key, value) else {
+    #[inline]
+    fn find_row(&self, key: &[u8]) -> Result<Position, Position> {
+        self.rows.find(key, &|number| self.key(number))
+    }
+
+    #[inline]
+    fn key(&self, number: u32) -> &[u8] {
+        self.records.key(self.records.get(number))
+    }
+
+    fn put_row(&mut self, key: &[u8], value: &[u8]) {
+        let entries = StoredEntries::of(value).and_then(Iterator::collect::<Result<Vec<_>, _>>);
+        let is_row =
+            |all: &Vec<StoredEntry<'_>>| !all.is_empty() && all.windows(2).all(|two| two[0].dot < two[1].dot);
+        if let Some(entries) = entries.ok().filter(is_row) {
+            let record = self.records.pack(key, &entries);
+            self.put_record(key, record);
+        } else {
             self.remove_row(key);
             self.put_plain(Table::Rows, key, value);
-            return None;
-        };
-        self.remove_plain(Table::Rows, key);
-        if let Some(before) = before {
-            self.let_dots_go(row, &before);
         }
-        self.take_dots_in(row);
-        Some(row)
+    }
+
+    fn put_record(&mut self, key: &[u8], record: Record) -> u32 {
+        let number = match self.find_row(key) {
+            Ok(position) => {
+                let number = self.rows.number(position);
+                let before = self.records.replace(number, record);
+                self.detach_dots(number, &before, true);
+                number
+            }
+            Err(missing) => {
+                self.remove_plain(Table::Rows, key);
+                let number = self.records.add(record);
+                let records = &self.records;
+                self.rows.insert(missing, number, &|other| {
+                    if other == number { key } else { records.key(records.get(other)) }
+                });
+                number
+            }
+        };
+        self.records.note_use(number);
+        if !self.plain[Table::Dots as usize].is_empty() {
+            self.attach_dots(number);
+        }
+        number
     }
 
     fn remove_row(&mut self, key: &[u8]) {
         self.remove_plain(Table::Rows, key);
-        if let Some((row, before)) = self.rows.remove(key) {
-            self.let_dots_go(row, &before);
+        if let Ok(position) = self.find_row(key) {
+            let number = self.rows.remove(position);
+            let before = self.records.remove(number);
+            self.detach_dots(number, &before, false);
         }
     }
 
-    /// A row is no longer what it was: what its dots say is kept beside it, unless it still says the same.
-    fn let_dots_go(&mut self, row: u32, before: &[u8]) {
-        let (key, _) = key_and_entries(before);
-        for entry in self.rows.entries(before) {
-            let held = self.dots.row(&entry.dot) == Some(row);
-            if held && self.rows.hash_of(row, &entry.dot) != Some(entry.hash) {
-                self.dots.remove(&entry.dot);
-                let value = dot_value(&entry.hash, key);
-                self.plain[Table::Dots as usize].insert(entry.dot.to_bytes().to_vec(), value);
+    /// A record was replaced or removed. Its dots become plain, unless the new record agrees with them.
+    fn detach_dots(&mut self, number: u32, before: &Record, is_replaced: bool) {
+        for StoredEntry { dot, hash, .. } in self.records.entries(before) {
+            let stays =
+                || is_replaced && self.records.find_hash(self.records.get(number), &dot) == Some(hash);
+            if self.dots.get(&dot) == Some(number) && !stays() {
+                self.dots.remove(&dot);
+                let value = dot_value(&hash, self.records.key(before));
+                self.plain[Table::Dots as usize].insert(dot.to_bytes().to_vec(), value.into());
             }
         }
     }
 
-    /// A row may say by now what plain dots do.
-    fn take_dots_in(&mut self, row: u32) {
-        let plain = &mut self.plain[Table::Dots as usize];
-        if plain.is_empty() {
-            return;
-        }
-        let key = self.rows.key(row);
-        for entry in self.rows.entries(self.rows.record(row)) {
-            let name = entry.dot.to_bytes();
-            if plain.get(name.as_slice()).is_some_and(|value| *value == dot_value(&entry.hash, key)) {
+    /// Packs the plain dots that agree with a new record.
+    fn attach_dots(&mut self, number: u32) {
+        let (plain, record) = (&mut self.plain[Table::Dots as usize], self.records.get(number));
+        for StoredEntry { dot, hash, .. } in self.records.entries(record) {
+            let name = dot.to_bytes();
+            if plain
+                .get(name.as_slice())
+                .is_some_and(|value| **value == *dot_value(&hash, self.records.key(record)))
+            {
                 plain.remove(name.as_slice());
-                self.dots.put(entry.dot, row);
+                self.dots.insert(dot, number);
             }
         }
     }
 
-    /// `likely` is the row that most likely has the entry of this dot.
-    fn put_dot(&mut self, key: &[u8], value: &[u8], likely: Option<u32>) {
-        let dot = Dot::from_bytes(key);
-        let likely = likely.filter(|row| dot.is_some_and(|dot| self.rows.names(*row, &dot, value)));
-        let row = likely.or_else(|| {
-            let row = self.rows.find(value.get(16..)?)?;
-            self.rows.names(row, &dot?, value).then_some(row)
-        });
-        if let Some((dot, row)) = dot.zip(row) {
-            self.remove_plain(Table::Dots, key);
-            return self.dots.put(dot, row);
+    fn change_dot(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.remove_plain(Table::Dots, key);
+        if let Some(dot) = Dot::from_bytes(key) {
+            let agreeing = value.and_then(<[u8]>::split_first_chunk).and_then(|(hash, row)| {
+                let number = self.rows.number(self.find_row(row).ok()?);
+                (self.records.find_hash(self.records.get(number), &dot) == Some(ContentHash(*hash)))
+                    .then_some(number)
+            });
+            match agreeing {
+                Some(number) => return self.dots.insert(dot, number),
+                None => self.dots.remove(&dot),
+            };
         }
-        if let Some(dot) = dot {
-            self.dots.remove(&dot);
-        }
-        self.put_plain(Table::Dots, key, value);
-    }
-
-    fn remove_dot(&mut self, key: &[u8]) {
-        let packed = Dot::from_bytes(key).and_then(|dot| self.dots.remove(&dot));
-        if packed.is_none() {
-            self.remove_plain(Table::Dots, key);
+        if let Some(value) = value {
+            self.put_plain(Table::Dots, key, value);
         }
     }
 
-    /// The same dots, their rows fetched some at a time: a few at first, since most scans end soon.
-    fn fetched(&self, mut dots: impl Iterator<Item = (Dot, u32)>) -> impl Iterator<Item = (Dot, u32)> {
-        let (mut some, mut at, mut window) = (Vec::new(), 0, 1);
-        core::iter::from_fn(move || {
-            if at == some.len() {
-                some.clear();
-                some.extend(dots.by_ref().take(window));
-                self.rows.fetch(some.iter().map(|(_, row)| *row));
-                (at, window) = (0, (window * 2).min(FETCHED));
+    /// Writes the value of a row or, given a dot, the value of that dot.
+    fn write_value(&self, number: u32, dot: Option<&Dot>, out: &mut Vec<u8>) {
+        let record = self.records.get(number);
+        match dot {
+            Some(dot) => write_dot(&self.records.hash(record, dot), self.records.key(record), out),
+            None => write_entries(self.records.entries(record), out),
+        }
+    }
+
+    /// Visits the packed and the plain keys of a table in one order: from `key` on, or below it.
+    fn scan_table(&self, table: Table, key: &[u8], is_descending: bool, visit: Visit<'_>) -> ControlFlow<()> {
+        let bounds = match is_descending {
+            true => (Bound::Unbounded, Bound::Excluded(key)),
+            false => (Bound::Included(key), Bound::Unbounded),
+        };
+        let mut plain = self.plain[table as usize].range::<[u8], _>(bounds);
+        let mut next_plain = || if is_descending { plain.next_back() } else { plain.next() };
+        let (mut waiting, mut value) = (next_plain(), Vec::new());
+        let earlier = if is_descending { Ordering::Greater } else { Ordering::Less };
+        let mut show = |key: &[u8], number: u32, dot: Option<&Dot>| {
+            while let Some((plain, value)) = waiting.filter(|(plain, _)| plain.as_slice().cmp(key) == earlier)
+            {
+                visit(plain, value)?;
+                waiting = next_plain();
             }
-            at += 1;
-            some.get(at - 1).copied()
-        })
+            value.clear();
+            self.write_value(number, dot, &mut value);
+            visit(key, &value)
+        };
+        let mut show_dot = |(dot, number): (Dot, u32)| match dot.to_bytes() {
+            name if (*name.as_slice() < *key) == is_descending => show(&name, number, Some(&dot)),
+            _ => ControlFlow::Continue(()),
+        };
+        match table {
+            Table::Dots if is_descending => {
+                let before = |(dot, _): &(Dot, u32)| self.dots.at_or_below(previous(dot)?);
+                core::iter::successors(self.dots.at_or_below(dot_at(key)), before)
+                    .try_for_each(&mut show_dot)?;
+            }
+            Table::Dots => self.dots.from(dot_at(key)).try_for_each(&mut show_dot)?,
+            Table::Rows => {
+                let mut numbers = self.rows.scan(key, is_descending, &|number| self.key(number));
+                numbers.try_for_each(|number| show(self.key(number), number, None))?;
+            }
+            _ => {}
+        }
+        while let Some((key, value)) = waiting {
+            visit(key, value)?;
+            waiting = next_plain();
+        }
+        ControlFlow::Continue(())
     }
 
-    /// All of a table, for comparing and showing.
     fn listed(&self, table: Table) -> Vec<(Vec<u8>, Vec<u8>)> {
         let mut all = Vec::new();
-        let read = self.scan(table, &[], &mut |key, value| {
+        let _ = self.scan_table(table, &[], false, &mut |key, value| {
             all.push((key.to_vec(), value.to_vec()));
-            core::ops::ControlFlow::Continue(())
+            ControlFlow::Continue(())
         });
-        read.expect("memory can be read");
         all
     }
 }
 
-/// A value of the table of dots.
-fn dot_value(hash: &ContentHash, key: &[u8]) -> Vec<u8> {
-    [&hash.0, key].concat()
+/// The dot of the first 24 bytes of a key, padded with zeros.
+fn dot_at(key: &[u8]) -> Dot {
+    let bytes: [u8; 24] = core::array::from_fn(|at| *key.get(at).unwrap_or(&0));
+    Dot::from_bytes(&bytes).expect("24 bytes are a dot")
 }
 
-/// The same bytes, however they are kept.
+/// The next lower dot in key order.
+fn previous(dot: &Dot) -> Option<Dot> {
+    let replica = u128::from_be_bytes(*dot.replica.as_bytes()).checked_sub(u128::from(dot.seq == 0))?;
+    Some(Dot::new(crate::id::ReplicaId::from_u128(replica), dot.seq.wrapping_sub(1)))
+}
+
+/// Stores are equal if their tables hold the same bytes.
 impl PartialEq for MemoryStore {
     fn eq(&self, other: &Self) -> bool {
         Table::ALL.into_iter().all(|table| self.listed(table) == other.listed(table))
@@ -242,159 +375,50 @@ impl fmt::Debug for MemoryStore {
     }
 }
 
-/// A transaction: it remembers what was there before.
-struct Undoing<'a> {
-    store: &'a mut MemoryStore,
-    before: Vec<Change>,
-}
-
-impl Undoing<'_> {
-    fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) -> Result<(), StoreError> {
-        self.before.push((table, key.to_vec(), self.store.get(table, key)?));
-        self.store.change(table, key, value);
-        Ok(())
-    }
-
-    fn undo(&mut self) {
-        for (table, key, value) in core::mem::take(&mut self.before).into_iter().rev() {
-            self.store.change(table, &key, value.as_deref());
-        }
-    }
-}
-
-impl Store for Undoing<'_> {
-    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.store.get(table, key)
-    }
-
-    fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        self.store.scan(table, first, visit)
-    }
-
-    fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        self.store.scan_back(table, end, visit)
-    }
-}
-
-impl WriteStore for Undoing<'_> {
-    fn put(&mut self, table: Table, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
-        self.change(table, key, Some(value))
-    }
-
-    fn delete(&mut self, table: Table, key: &[u8]) -> Result<(), StoreError> {
-        self.change(table, key, None)
-    }
-}
-
 impl Store for MemoryStore {
+    #[inline]
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let mut value = Vec::new();
-        match table {
-            Table::Rows => {
-                if let Some(row) = self.rows.find(key) {
-                    self.rows.write(row, &mut value);
-                    return Ok(Some(value));
-                }
-            }
-            Table::Dots => {
-                let dot = Dot::from_bytes(key);
-                if let Some((dot, row)) = dot.and_then(|dot| Some((dot, self.dots.row(&dot)?))) {
-                    self.rows.write_dot(row, &dot, &mut value);
-                    return Ok(Some(value));
-                }
-            }
-            _ => {}
-        }
-        Ok(self.plain[table as usize].get(key).cloned())
+        let packed = match table {
+            Table::Rows => self.find_row(key).ok().map(|position| (self.rows.number(position), None)),
+            Table::Dots => Dot::from_bytes(key).and_then(|dot| Some((self.dots.get(&dot)?, Some(dot)))),
+            _ => None,
+        };
+        let Some((number, dot)) = packed else {
+            return Ok(self.plain[table as usize].get(key).map(|value| value.to_vec()));
+        };
+        let mut value = Vec::with_capacity(128);
+        self.write_value(number, dot.as_ref(), &mut value);
+        Ok(Some(value))
     }
 
     fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let range = (Bound::Included(first), Bound::Unbounded);
-        let plain = self.plain[table as usize].range::<[u8], _>(range);
-        match table {
-            Table::Rows => {
-                let packed = self.rows.from(first).map(|row| (self.rows.key(row), row));
-                merge(packed, plain, Ordering::Less, |row, out| self.rows.write(row, out), visit);
-            }
-            Table::Dots => {
-                let (at, longer) = dot_at(first);
-                let packed = self.dots.from(at).filter(|(dot, _)| !longer || *dot != at);
-                let packed = self.fetched(packed).map(|(dot, row)| (dot.to_bytes(), (dot, row)));
-                merge(
-                    packed,
-                    plain,
-                    Ordering::Less,
-                    |(dot, row), out| self.rows.write_dot(row, &dot, out),
-                    visit,
-                );
-            }
-            _ => merge(core::iter::empty::<([u8; 0], ())>(), plain, Ordering::Less, |(), _| {}, visit),
-        }
+        let _ = self.scan_table(table, first, false, visit);
         Ok(())
     }
 
     fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let range = (Bound::Unbounded, Bound::Excluded(end));
-        let plain = self.plain[table as usize].range::<[u8], _>(range).rev();
-        match table {
-            Table::Rows => {
-                let packed = self.rows.below(end).map(|row| (self.rows.key(row), row));
-                merge(packed, plain, Ordering::Greater, |row, out| self.rows.write(row, out), visit);
-            }
-            Table::Dots => {
-                let (at, longer) = dot_at(end);
-                let last = self.dots.row(&at).filter(|_| longer).map(|row| (at, row));
-                let packed = last.into_iter().chain(self.dots.below(at));
-                let packed = packed.map(|(dot, row)| (dot.to_bytes(), (dot, row)));
-                merge(
-                    packed,
-                    plain,
-                    Ordering::Greater,
-                    |(dot, row), out| self.rows.write_dot(row, &dot, out),
-                    visit,
-                );
-            }
-            _ => merge(core::iter::empty::<([u8; 0], ())>(), plain, Ordering::Greater, |(), _| {}, visit),
-        }
+        let _ = self.scan_table(table, end, true, visit);
         Ok(())
     }
-}
 
-/// The dot of the first 24 bytes, or of fewer and zeros behind them; and whether there are more.
-fn dot_at(bytes: &[u8]) -> (Dot, bool) {
-    let mut whole = [0; 24];
-    let length = bytes.len().min(24);
-    whole[..length].copy_from_slice(&bytes[..length]);
-    (Dot::from_bytes(&whole).expect("24 bytes are a dot"), bytes.len() > 24)
-}
-
-/// Visits what is packed and what is plain in one order: `before` says how the keys to come compare to those visited.
-fn merge<'a, K: AsRef<[u8]>, T>(
-    packed: impl Iterator<Item = (K, T)>,
-    plain: impl Iterator<Item = (&'a Vec<u8>, &'a Vec<u8>)>,
-    before: Ordering,
-    write: impl Fn(T, &mut Vec<u8>),
-    visit: Visit<'_>,
-) {
-    let mut plain = plain.peekable();
-    let mut bytes = Vec::new();
-    for (key, item) in packed {
-        while let Some((plain_key, value)) =
-            plain.next_if(|(plain, _)| plain.as_slice().cmp(key.as_ref()) == before)
-        {
-            if visit(plain_key, value).is_break() {
-                return;
+    fn content_hashes(
+        &self,
+        first: Dot,
+        last: u64,
+        most: usize,
+    ) -> Result<Vec<(u64, ContentHash)>, StoreError> {
+        if !self.plain[Table::Dots as usize].is_empty() {
+            return scan_hashes(self, first, last, most);
+        }
+        let mut hashes = Vec::with_capacity(most.min(self.dots.len()));
+        self.dots.visit_seqs(first, |seq, number| {
+            let is_wanted = seq <= last && hashes.len() < most;
+            if is_wanted {
+                hashes
+                    .push((seq, self.records.hash(self.records.get(number), &Dot::new(first.replica, seq))));
             }
-        }
-        bytes.clear();
-        write(item, &mut bytes);
-        if visit(key.as_ref(), &bytes).is_break() {
-            return;
-        }
-    }
-    for (key, value) in plain {
-        if visit(key, value).is_break() {
-            return;
-        }
+            is_wanted
+        });
+        Ok(hashes)
     }
 }

@@ -1,4 +1,4 @@
-//! However bytes are kept: they are those that were put.
+//! The store returns the bytes that were put, however it keeps them.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -11,8 +11,11 @@ use rejoin_testkit::properties;
 
 use super::*;
 use crate::clock::Timestamp;
-use crate::id::ReplicaId;
-use crate::row::{Entry, Kind, Object, Payload, RowKey};
+use crate::engine::{Config, Engine, Input, Now, Output};
+use crate::id::{ReplicaId, SpaceId};
+use crate::identity::Ed25519;
+use crate::row::{Kind, Object, Payload, RowKey, WriteRows};
+use crate::store::Change;
 
 type Model = [BTreeMap<Vec<u8>, Vec<u8>>; Table::ALL.len()];
 
@@ -150,11 +153,11 @@ properties! {
             store.change(table, &key, value.as_deref());
         });
         let image = store.clone();
-        let mut undoing = Undoing { store: &mut store, before: Vec::new() };
+        let mut transaction = Transaction::new(&mut store);
         after.iter().map(change).for_each(|(table, key, value)| {
-            undoing.change(table, &key, value.as_deref()).unwrap();
+            transaction.change(table, &key, value.as_deref()).unwrap();
         });
-        undoing.undo();
+        transaction.roll_back();
         store == image
     }
 }
@@ -185,4 +188,40 @@ fn many_rows_in_any_order_are_found_and_few_bytes_are_plain() {
             assert!(store.plain[table as usize].is_empty(), "step {step}");
         }
     }
+}
+
+/// A commit of the engine takes a shortcut into the store, on which rows share their bytes with the log. Its result must be
+/// that of the same commit as bytes, also after the deltas have left the log.
+#[test]
+fn a_typed_commit_has_the_effect_of_its_bytes() {
+    let config = Config { log_bytes: 700, ..Config::new(SpaceId([7; 32])) };
+    let identity = Box::new(Ed25519::from_seed([1; 32]));
+    let mut engine = Engine::open(config, identity, MemoryStore::new(), [2; 32]).unwrap();
+    let (mut by_bytes, now, mut most_shared) = (MemoryStore::new(), Now { mono_ms: 0, wall_ms: 1 }, 0);
+    for round in 0..60_u8 {
+        for step in 0..round % 7 {
+            let (key, payload) =
+                (row_key(round.wrapping_mul(step) % 41), Payload::new(vec![round; step as usize * 12]));
+            let write = |tx: &mut crate::engine::Transaction<'_, _>| match (round + step) % 5 {
+                0 => tx.remove(key),
+                _ => tx.put(key, payload.unwrap()),
+            };
+            engine.write(now, write).unwrap();
+        }
+        while let Some(output) = engine.poll_output() {
+            let Output::Persist(commit) = output else { continue };
+            let bytes = commit
+                .changes
+                .iter()
+                .map(|(table, key, value)| (table, key.to_vec(), value.map(<[u8]>::to_vec)));
+            by_bytes.apply(&Commit::new(0, bytes.collect())).unwrap();
+            let result = engine.store_mut().apply(&commit);
+            assert_eq!(*engine.store_mut(), by_bytes, "round {round}");
+            most_shared = most_shared.max(engine.store_mut().shared.len());
+            engine.handle(now, Input::Persisted { commit: commit.id, result });
+        }
+    }
+    let store = engine.into_store();
+    assert!(most_shared > 1 && store.shared.len() <= store.plain[Table::Log as usize].len());
+    assert!(store.plain[Table::Dots as usize].is_empty() && store.plain[Table::Rows as usize].is_empty());
 }

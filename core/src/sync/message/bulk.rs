@@ -6,7 +6,7 @@ use crate::codec::{BoundedBytes, BoundedVec};
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::limits::{CHUNK_ENTRIES, CHUNK_RUNS, COMPARE_PARTS, COMPARED_PARTS, FRAME_REPLICAS, LEAF_BYTES};
 use crate::row::{DotRuns, Runs};
-use crate::state::BulkHead;
+use crate::snapshot::BulkHead;
 use crate::sync::frame::{BulkEntry, Table};
 use crate::sync::message::Tag;
 use crate::tree::LEAF_DOTS;

@@ -4,7 +4,8 @@ use alloc::collections::{BTreeMap, BTreeSet};
 
 use crate::gather::gather;
 use crate::id::ReplicaId;
-use crate::state::{Head, Heads, LogRecord};
+use crate::state::{Head, Heads};
+use crate::store::log::LogRecord;
 use crate::sync::message::{Previous, Tag, VectorEntry};
 use crate::sync::pack::short;
 

@@ -5,7 +5,8 @@ use alloc::collections::{BTreeMap, VecDeque};
 use crate::boundary::{Config, Now};
 use crate::id::ReplicaId;
 use crate::limits::SESSION_BUFFER_BYTES;
-use crate::state::{Applied, Received, Space};
+use crate::replica::Space;
+use crate::state::{Applied, Received};
 use crate::store::{Store, StoreError};
 use crate::sync::deltas::{Linker, Tails, Unlinked};
 use crate::sync::message::{Ack, Deltas, Key, Message, Tag};
@@ -106,7 +107,7 @@ impl Inbox {
 
     /// A retry reads the whole queue, so it runs only after an arrival or a commit.
     pub(crate) fn begin_retry<S: Store>(&mut self, space: &Space<S>) -> bool {
-        let state = (space.arrivals(), space.overlay.gathering(), space.durable.generation);
+        let state = (space.log.bounds.next, space.overlay.next_commit(), space.durable.generation);
         !self.queue.is_empty() && self.retried_at.replace(state) != Some(state)
     }
 
@@ -158,7 +159,7 @@ impl Inbox {
             self.acked.durable
         };
         // Backpressure: the peer waits while the disk is behind, or while its deltas wait for a merge.
-        let has_room = space.overlay.dirty_bytes() <= config.window_bytes
+        let has_room = space.overlay.changes().bytes() <= config.window_bytes
             && (self.queue.is_empty() || !space.is_merging());
         let opens_window = has_room && self.received - self.acked.received >= FRAMES_PER_ACK;
         (durable > self.acked.durable || opens_window).then(|| {

@@ -4,7 +4,8 @@ use alloc::collections::BTreeMap;
 
 use crate::gather::gather;
 use crate::id::ReplicaId;
-use crate::state::{Heads, Space};
+use crate::replica::Space;
+use crate::state::Heads;
 use crate::store::Store;
 use crate::sync::message::{Key, Tag, VectorEntry};
 

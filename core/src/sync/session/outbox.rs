@@ -3,7 +3,7 @@
 use alloc::collections::VecDeque;
 
 use crate::id::ReplicaId;
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::{Store, StoreError};
 use crate::sync::end::{End, MISBEHAVED};
 use crate::sync::log::{Packed, pack_log};

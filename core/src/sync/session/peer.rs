@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use crate::clock::VersionVector;
 use crate::id::{DeviceKey, Dot};
 use crate::planted::Rule;
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::Store;
 use crate::sync::end::End;
 use crate::sync::message::{Key, Message, VectorEntry, YouWere};
@@ -88,7 +88,7 @@ impl Peer {
                 self.disputes_own_id = true;
                 replies.push(Message::Show(replica));
             } else if is_own {
-                space.tell(entry.seq());
+                space.mark_published(entry.seq());
             }
             let Some(head) = space.durable.heads.get(&replica) else { continue };
             self.vector.observe(replica, entry.seq().min(head.seq));

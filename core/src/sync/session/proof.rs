@@ -1,6 +1,6 @@
 //! The proof of equality: both sides claim their durable state, and equal claims prove equal data.
 
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::{Store, StoreError};
 use crate::sync::message::{Claim, Key};
 

@@ -7,7 +7,7 @@ use alloc::vec::Vec;
 use crate::codec::BoundedVec;
 use crate::id::Dot;
 use crate::limits::HELLO_LISTED;
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::Store;
 use crate::sync::message::{Key, Vector};
 use crate::sync::session::summary::entry;

@@ -5,7 +5,7 @@
 //! cancels the hello, because it may be false.
 
 use crate::boundary::{Config, Now};
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::Store;
 
 /// Reports postpone a hello for 150 to 300 periods of anti-entropy.

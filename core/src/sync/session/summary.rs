@@ -16,7 +16,7 @@ use crate::codec::BoundedVec;
 use crate::gather::gather;
 use crate::id::ReplicaId;
 use crate::limits::{FRAME_REPLICAS, HELLO_LISTED, HELLO_REPLICAS};
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::{Store, StoreError};
 use crate::sync::message::{HelloVector, Key, Message, Rest, Sum, Vector, VectorEntry};
 use crate::sync::session::names::Names;
@@ -157,7 +157,7 @@ impl Summary {
 /// The own replica, and those that changed since a peer was last in sync with this side.
 fn recent<S: Store>(space: &Space<S>, own: Option<ReplicaId>) -> Result<Vec<ReplicaId>, StoreError> {
     let mut ids: Vec<ReplicaId> = own.into_iter().collect();
-    let since = space.agreed_log;
+    let since = space.log.agreed;
     let (most, mut left) = if since.is_some() { (RECENT, SCANNED) } else { (GUESSED, GUESSED * 2) };
     space.read_log_back(&mut |record| {
         if left == 0 || ids.len() >= most || since.is_some_and(|since| record.arrival < since) {

@@ -7,8 +7,9 @@ use crate::clock::Timestamp;
 use crate::id::{Dot, ReplicaId};
 use crate::limits::{BULK_REPLICAS, CHUNK_RUNS, SESSION_BUFFER_BYTES};
 use crate::planted::Rule;
+use crate::replica::Space;
 use crate::row::{DotRuns, DotSet, Entry, RowKey};
-use crate::state::Space;
+use crate::state::stage;
 use crate::store::Store;
 use crate::sync::end::{End, MISBEHAVED};
 use crate::sync::frame::BulkEntry;
@@ -63,11 +64,11 @@ impl Chunks {
         }
         for (seq, hash) in confirmed.iter().zip(staged.iter()) {
             let dot = Dot::new(replica, *seq);
-            if space.staged_entry(&dot)?.is_some_and(|(_, entry)| entry.hash == *hash) {
+            if stage::entry(&space.overlay, &dot)?.is_some_and(|(_, entry)| entry.hash == *hash) {
                 space.stats.stage_reused += 1;
                 supplied += u64::from(!space.heads.contains(&dot));
             } else if space.planted.keeps(Rule::AInsertIfSame) {
-                space.dispute(dot);
+                space.intake.stage.dispute(&mut space.overlay, dot);
             }
         }
         let mut received = Vec::new();
@@ -87,7 +88,9 @@ impl Chunks {
             if !space.heads.contains(&entry.dot) {
                 supplied += 1;
                 space.stage(key, entry);
-            } else if has_room && space.holds_other(&entry)? {
+            } else if has_room
+                && space.overlay.location(&entry.dot)?.is_some_and(|(hash, _)| hash != entry.hash)
+            {
                 self.contested_bytes += key.as_bytes().len() + entry.payload.len();
                 self.contested.push((key, entry));
             }

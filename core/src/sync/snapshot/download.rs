@@ -8,9 +8,10 @@ use crate::gather::gather;
 use crate::id::ReplicaId;
 use crate::limits::GATHERED_BYTES;
 use crate::planted::Rule;
+use crate::replica::Space;
 use crate::row::merge::Snapshot;
 use crate::row::{DotRuns, DotSet};
-use crate::state::{BulkHead, Incoming, Space};
+use crate::snapshot::{BulkHead, Incoming};
 use crate::store::{Store, StoreError};
 use crate::sync::end::{End, MISBEHAVED};
 use crate::sync::frame::BulkEntry;
@@ -181,7 +182,7 @@ impl Download {
             return Err(MISBEHAVED);
         }
         // If the peer sends faster than the disk writes, the stage is kept and a later round brings the rest.
-        Ok(self.chunks.stage(space, chunk)? && space.overlay.dirty_bytes() <= GATHERED_BYTES)
+        Ok(self.chunks.stage(space, chunk)? && space.overlay.changes().bytes() <= GATHERED_BYTES)
     }
 
     pub(crate) fn on_heads<S: Store>(

@@ -8,7 +8,9 @@ use crate::gather::gather;
 use crate::id::{Dot, ReplicaId};
 use crate::limits::SESSION_BUFFER_BYTES;
 use crate::planted::Rule;
-use crate::state::{BulkHead, Received, Space};
+use crate::replica::Space;
+use crate::snapshot::BulkHead;
+use crate::state::Received;
 use crate::store::Store;
 use crate::sync::deltas::{Linker, Tail, Tails};
 use crate::sync::end::{End, MISBEHAVED};
@@ -39,7 +41,7 @@ impl Trailer {
         let identity = space.identity.as_ref();
         let is_valid = |head: &BulkHead| {
             let signed = head.to_head().is_vouched_for(&space.id, &head.replica, identity);
-            let counts = space.counts(&head.replica, &head.device, &head.nonce);
+            let counts = space.permissions.is_granted(&head.device, &head.nonce);
             counts && signed && head.tags.precede(head.seq)
         };
         if self.vector.is_some() || !message.heads.iter().all(is_valid) {

@@ -4,8 +4,8 @@ use alloc::vec::Vec;
 
 use crate::boundary::Event;
 use crate::limits::CHUNK_RUNS;
+use crate::replica::RemovalPermit;
 use crate::row::DotRuns;
-use crate::state::Leave;
 use crate::store::Store;
 use crate::sync::context::Context;
 use crate::sync::end::End;
@@ -101,7 +101,7 @@ impl Session {
         deep: bool,
     ) -> Result<(u32, DotRuns), End> {
         // The runs must fit in the message, at 31 bytes each. Omitted dots are sent again.
-        let staged = cx.space.usable_stage(CHUNK_RUNS)?;
+        let staged = cx.space.intake.stage.usable(&cx.space.overlay, &cx.space.heads, CHUNK_RUNS)?;
         self.receiver.round += 1;
         cx.space.stats.bulk_started += 1;
         *cx.download =
@@ -149,7 +149,7 @@ impl Session {
     ) -> Result<(), End> {
         let now = cx.now;
         let Some((download, space)) = cx.download_in(round) else { return Ok(()) };
-        if !download.on_tail(space, now, frame).inspect_err(|_| *cx.download = None)? {
+        if !download.on_tail(space, now, frame)? {
             self.abort_download(cx);
         }
         Ok(())
@@ -173,14 +173,14 @@ impl Session {
         let tail = incoming.tail.iter().map(|received| (received.delta.replica, received.delta.last_seq()));
         let ends: Vec<_> = incoming.theirs.vv.iter().chain(tail).collect();
         let removed = cx.space.mass_removal(&incoming.theirs, cx.config.hold_removals)?;
-        if let Some(removed) = removed.filter(|_| cx.space.leave == Leave::Needed) {
+        if let Some(removed) = removed.filter(|_| cx.space.intake.permit == RemovalPermit::Needed) {
             cx.space.events.push(Event::Held { session: cx.id, removed });
             self.receiver.hold();
         } else if !cx.space.snapshot_fits(cx.now, self.peer.device, &incoming)? {
             self.receiver.refuse();
         } else if !self.peer.disputes_own_id && cx.space.begin_merge(cx.now, incoming)? {
             if removed.is_some() {
-                cx.space.leave = Leave::Used;
+                cx.space.intake.permit = RemovalPermit::Used;
             }
             self.receiver.begin_merge();
             ends.into_iter().for_each(|(replica, seq)| self.peer.vector.observe(replica, seq));

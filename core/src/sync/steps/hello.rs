@@ -36,7 +36,7 @@ impl Session {
             return self.on_unequal_hello(cx, key, hello);
         }
         (self.peer.has_vector, self.peer.disputes_own_id) = (true, false);
-        cx.space.tell_durable();
+        cx.space.mark_durable_published();
         self.follow_log(cx, cx.space.durable.log.next);
         self.agree(cx)?;
         match (hello.reply, cx.config.keeps) {
@@ -169,7 +169,7 @@ impl Session {
         }
         // A signed head beyond the own one shows that this store was rolled back. The check uses memory and not only the durable
         // state, because a copy of the disk may contain a commit before it is reported.
-        cx.space.heed(head, tags)?;
+        cx.space.check_head(head, tags)?;
         // The reply to the next hello ends the dispute. That hello is rate-limited, whatever the peer sends.
         if self.peer.disputes_own_id {
             self.schedule.report_drop(cx.now);

@@ -33,7 +33,7 @@ impl Session {
             // A first `Root` answers an equal hello. It differs only if this side has committed since.
             return if is_first { self.send_hello(cx) } else { self.repair(cx, key) };
         }
-        cx.space.tell_durable();
+        cx.space.mark_durable_published();
         self.peer.disputes_own_id = false;
         if !core::mem::replace(&mut self.peer.has_vector, true) {
             self.follow_log(cx, cx.space.durable.log.next);
@@ -44,13 +44,13 @@ impl Session {
     /// Records that both sides hold the same data.
     pub(super) fn agree<S: Store>(&mut self, cx: &mut Context<'_, S>) -> Result<(), End> {
         self.peer.confirm_all(&cx.space.durable.heads.vector());
-        cx.space.agreed_log = Some(cx.space.durable.log.next);
+        cx.space.log.agreed = Some(cx.space.durable.log.next);
         if self.proof.agree(cx.space.durable.generation) {
             let root = cx.space.durable_root()?;
             cx.space.events.push(Event::InSync { session: cx.id, root });
         }
         if !cx.is_busy() {
-            cx.space.tidy_stage()?;
+            cx.space.intake.stage.remove_known(&mut cx.space.overlay, &cx.space.heads)?;
         }
         self.schedule.cancel();
         Ok(())

@@ -38,7 +38,7 @@ impl Session {
                 self.outbox.next_frame(cx.space, &mut self.peer, self.key, until, cx.config.chunk_bytes)?;
             let Some(packed) = packed else { continue };
             if let Some(seq) = cx.space.replica().and_then(|own| packed.ends.get(&own)) {
-                cx.space.tell(*seq);
+                cx.space.mark_published(*seq);
             }
             self.send_data(cx, &Message::Deltas(packed.deltas), packed.bytes);
             self.outbox.await_durable(packed.ends);

@@ -33,7 +33,7 @@ impl Session {
                     if !cx.space.is_signed(&other) {
                         return Err(MISBEHAVED);
                     }
-                    cx.space.heed_fork(&other, &Tags::default())?;
+                    cx.space.check_forked_head(&other, &Tags::default())?;
                 }
                 self.reject_queue(cx);
             }
@@ -58,7 +58,7 @@ impl Session {
             Applied::Invalid | Applied::Missing => self.reject_queue(cx),
             Applied::Fork { proof, .. } => {
                 if let Some(proof) = proof {
-                    cx.space.heed_fork(&proof.0, &proof.1)?;
+                    cx.space.check_forked_head(&proof.0, &proof.1)?;
                 }
                 self.reject_queue(cx);
             }

@@ -1,6 +1,6 @@
 //! Sends hellos, claims, receipts and data frames.
 
-use crate::state::Space;
+use crate::replica::Space;
 use crate::store::Store;
 use crate::sync::context::Context;
 use crate::sync::end::End;
@@ -9,7 +9,7 @@ use crate::sync::session::Session;
 
 /// The hash of the known removals. Replicas that differ in it show different rows.
 pub(super) fn removals_tag<S: Store>(space: &Space<S>, key: Key) -> Tag {
-    space.writers.as_ref().map_or([0; 8], |writers| key.node(&writers.removals))
+    space.permissions.writers.as_ref().map_or([0; 8], |writers| key.node(&writers.removals))
 }
 
 impl Session {
@@ -26,7 +26,7 @@ impl Session {
     ) -> Result<(), End> {
         let key = *self.key.get_or_insert_with(|| Key(cx.space.entropy.draw()));
         let claim = self.proof.claim(cx.space, key)?;
-        let dropped = self.schedule.take_dropped(cx.space.is_parting());
+        let dropped = self.schedule.take_dropped(cx.space.is_sending_paused());
         let (vector, me) = self.summary.build(cx.space, &mut self.names, key, asked.unwrap_or_default())?;
         cx.send(&Message::Hello(Hello {
             version: PROTOCOL,
@@ -66,7 +66,7 @@ impl Session {
 
     /// Whether the own id is disputed or being replaced. No data may be sent or merged then.
     pub(super) fn is_own_id_unsettled<S: Store>(&self, cx: &Context<'_, S>) -> bool {
-        self.peer.disputes_own_id || cx.space.is_parting()
+        self.peer.disputes_own_id || cx.space.is_sending_paused()
     }
 
     pub(super) fn may_publish<S: Store>(&self, cx: &Context<'_, S>) -> bool {

@@ -1,7 +1,8 @@
 //! Offers a snapshot and sends its frames as the window allows.
 
-use crate::state::{LogRecord, Space};
+use crate::replica::Space;
 use crate::store::Store;
+use crate::store::log::LogRecord;
 use crate::sync::context::Context;
 use crate::sync::end::End;
 use crate::sync::log::pack_log;
@@ -41,7 +42,7 @@ impl Session {
                 return finished.map_or(Ok(()), |upload| self.send_trailer(cx, upload));
             };
             if cx.space.replica() == Some(chunk.replica) {
-                cx.space.tell(chunk.upto);
+                cx.space.mark_published(chunk.upto);
             }
             self.send_data(cx, &Message::BulkChunk(chunk), 0);
         }
@@ -56,7 +57,7 @@ impl Session {
             return Ok(());
         }
         // The heads and the tail together publish everything that is durable.
-        cx.space.tell_durable();
+        cx.space.mark_durable_published();
         for heads in upload.head_frames() {
             self.send_data(cx, &Message::BulkHeads(heads), 0);
             frames += 1;

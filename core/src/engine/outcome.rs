@@ -1,0 +1,75 @@
+//! What follows when the host reports a commit as durable or as failed.
+
+use crate::boundary::Event;
+use crate::id::Dot;
+use crate::replica::{RemovalPermit, Space};
+use crate::state::meta::read_own;
+use crate::store::{Commit, Merged, Store, StoreError};
+
+impl<S: Store> Space<S> {
+    /// The store shows the commit in flight. Returns whether a merge brought news. After an error, memory is inconsistent.
+    pub(super) fn persisted(&mut self, id: u64, merged: Merged) -> Result<bool, StoreError> {
+        let landed = self.land(id);
+        let mut has_news = merged.more || !merged.rows.is_empty();
+        if let Some(merge) = &landed.merge {
+            if self.intake.permit == RemovalPermit::Used {
+                self.intake.permit = RemovalPermit::Needed;
+            }
+            has_news |= self.resume_after_merge()?;
+            self.apply_removals()?;
+            self.stats.bulk_committed += 1;
+            self.stats.tail_deltas += merge.tail_deltas;
+            self.stats.concurrent_rows += merged.concurrent_rows;
+        }
+        self.report(landed, merged);
+        self.check_waiting_heads()?;
+        self.limit_unpublished();
+        Ok(has_news)
+    }
+
+    /// The commit in flight has failed. If it carried a merge, it is returned for a retry without that merge: a peer can send
+    /// the snapshot again, but local writes would be lost. Otherwise memory goes back to the durable state.
+    pub(super) fn failed(&mut self, error: StoreError) -> Result<Option<Commit>, StoreError> {
+        let merge = self.commits.in_flight.as_mut().and_then(|in_flight| in_flight.merge.take());
+        let retry = merge.map(|_| self.overlay.commit_in_flight());
+        self.stats.commits_failed += 1;
+        self.intake.planned = None;
+        self.intake.concurrent.clear();
+        if self.intake.permit == RemovalPermit::Used {
+            self.intake.permit = RemovalPermit::Given;
+        }
+        if retry.is_none() {
+            self.roll_back(error)?;
+        }
+        self.apply_removals()?;
+        self.check_waiting_heads()?;
+        Ok(retry)
+    }
+
+    /// No peer has seen what is lost here.
+    fn roll_back(&mut self, error: StoreError) -> Result<(), StoreError> {
+        let (last, device) =
+            (self.replica().map(|own| Dot::new(own, self.heads.seq(&own))), self.identity.device());
+        self.log
+            .replaced
+            .remove(&|dot| self.heads.is_of(&device, &dot.replica) && !self.durable.heads.contains(dot));
+        self.commits.in_flight = None;
+        self.permissions.applied = [0; 32];
+        self.reset_to_durable()?;
+        self.undo.reload(&mut self.overlay)?;
+        self.repeat_rename()?;
+        // The failed commit may have dropped the acts of a retired id.
+        let stored = read_own(self.overlay.store())?.and_then(|own| own.incarnation);
+        if self.own.pending_rename.is_none() && stored != self.own.incarnation {
+            self.undo.clear(&mut self.overlay);
+        }
+        if let Some(last) = last {
+            let kept = Dot::new(last.replica, self.heads.seq(&last.replica));
+            self.own.published.on_lost(kept.seq);
+            if kept != last {
+                self.events.push(Event::Lost { after: Some(kept).filter(|kept| kept.seq > 0), error });
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,172 @@
+//! Writes revoked changes again under a valid id: those of this device after it was admitted again, or those that the user
+//! adopts from a removed device.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+
+use crate::boundary::Now;
+use crate::clock::Timestamp;
+use crate::fork::carried::Carried;
+use crate::gather::gather;
+use crate::id::{DeviceKey, Dot};
+use crate::limits::{DELTA_BYTES, DELTA_PUTS};
+use crate::replica::{Space, WriteError};
+use crate::row::{Entry, Payload, RowKey, WriteRows as _};
+use crate::state::log;
+use crate::state::own_id::Rename;
+use crate::state::published::Overwritten;
+use crate::state::writers::survives_revocation;
+use crate::store::log::{Fate, LogRecord};
+use crate::store::{Store, StoreError};
+
+/// The time and the payload of the last write into each row. `None` for a removal.
+type LastWrites = BTreeMap<RowKey, (Timestamp, Option<Payload>)>;
+
+/// Revoked deltas, and the changes of rows that would repeat them.
+pub(super) struct RevokedWrites {
+    records: Vec<LogRecord>,
+    changes: Vec<(RowKey, Option<Payload>)>,
+}
+
+impl<S: Store> Space<S> {
+    /// The rows that [`Self::adopt_writes`] would write, each with whether it would be deleted.
+    pub(crate) fn adoptable(&self, of: &DeviceKey) -> Result<Vec<(RowKey, bool)>, StoreError> {
+        let mut rows = Vec::new();
+        for end in self.ends_of(of) {
+            let changes = self.revoked_writes(end, Vec::new())?.changes;
+            rows.extend(changes.into_iter().map(|(key, payload)| (key, payload.is_none())));
+        }
+        Ok(rows)
+    }
+
+    fn ends_of(&self, device: &DeviceKey) -> Vec<Dot> {
+        let mut ends = self.exceeded_ends();
+        ends.retain(|end| self.heads.is_of(device, &end.replica));
+        ends
+    }
+
+    /// Writes a device's revoked changes again, as far as the log has them. Returns the number of rows and the last dot.
+    pub(crate) fn adopt_writes(
+        &mut self,
+        of: &DeviceKey,
+        deletes: bool,
+    ) -> Result<(usize, Option<Dot>), WriteError> {
+        if !self.permissions.may_write() {
+            return Err(WriteError::NotAllowed);
+        }
+        if self.is_merging() {
+            // The merge would drop the new fates in the log, and the next call would write everything again.
+            let busy = "a large sync is on its way to the disk: try again when it is there";
+            return Err(WriteError::Store(StoreError::Io(busy.into())));
+        }
+        self.seal()?;
+        let mut rows = 0;
+        for end in self.ends_of(of) {
+            let mut writes = self.revoked_writes(end, Vec::new())?;
+            writes.changes.retain(|(_, payload)| deletes || payload.is_some());
+            rows += writes.changes.len();
+            // Writing again takes a new id, which ends the undo history.
+            if !writes.changes.is_empty() {
+                self.write_again(end, writes)?;
+            }
+        }
+        Ok((rows, self.replica().filter(|_| rows > 0).map(|own| Dot::new(own, self.heads.seq(&own)))))
+    }
+
+    /// What an id wrote after its end, from the log and from `live`. Leaves out rows that were written since.
+    pub(super) fn revoked_writes(
+        &self,
+        end: Dot,
+        live: Vec<(RowKey, Entry)>,
+    ) -> Result<RevokedWrites, StoreError> {
+        let mut last: LastWrites =
+            gather(live.into_iter().map(|(key, entry)| (key, (entry.timestamp(), Some(entry.payload)))));
+        let mut records = log::after(&self.overlay, end)?;
+        records.retain(|record| record.fate != Fate::Rewritten);
+        self.read_writes(&records, &mut last)?;
+        let mut changes = Vec::with_capacity(last.len());
+        for (key, (time, payload)) in last {
+            let row = self.overlay.row(&key)?;
+            if row.iter().all(|entry| entry.timestamp() <= time) && (payload.is_some() || !row.is_empty()) {
+                changes.push((key, payload));
+            }
+        }
+        Ok(RevokedWrites { records, changes })
+    }
+
+    fn read_writes(&self, records: &[LogRecord], last: &mut LastWrites) -> Result<(), StoreError> {
+        let mut written: BTreeMap<Dot, RowKey> = BTreeMap::new();
+        for delta in records.iter().map(|record| &record.delta) {
+            for killed in delta.killed_ranges() {
+                let (from, to) = (*killed.start(), *killed.end());
+                let mut rows: Vec<RowKey> = written.range(killed).map(|(_, key)| key.clone()).collect();
+                for seq in self.overlay.live_within(&from.replica, from.seq, to.seq, usize::MAX)? {
+                    rows.extend(self.overlay.location(&Dot::new(from.replica, seq))?.map(|(_, key)| key));
+                }
+                last.extend(
+                    rows.into_iter()
+                        .filter(|key| !survives_revocation(key))
+                        .map(|key| (key, (delta.timestamp(), None))),
+                );
+            }
+            for (key, entry) in delta.entries().filter(|(key, _)| !survives_revocation(key)) {
+                written.insert(entry.dot, key.clone());
+                last.insert(key.clone(), (delta.timestamp(), Some(entry.payload)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes revoked changes again, under a new id of this device.
+    pub(super) fn write_again(
+        &mut self,
+        end: Dot,
+        RevokedWrites { records, mut changes }: RevokedWrites,
+    ) -> Result<(), StoreError> {
+        for record in records {
+            let size = record.size + record.killed.len();
+            self.log.replace(&mut self.overlay, size, &LogRecord { fate: Fate::Rewritten, ..record });
+        }
+        self.retire()?;
+        let own = self.next_id();
+        self.take_id(own);
+        let (rename, overwritten) =
+            (Rename { old: end.replica, after: end.seq, new: own.replica }, Overwritten::new());
+        let mut carried = Carried::new(rename, self.own.carry, &self.overlay, &overwritten);
+        for (key, payload) in &mut changes {
+            if let Some(payload) = payload {
+                (*key, *payload) = carried.put(key, payload)?;
+            }
+        }
+        self.without_undo(|space| space.write_in_parts(changes))
+    }
+
+    /// Writes rows in as many transactions as they need.
+    fn write_in_parts(&mut self, changes: Vec<(RowKey, Option<Payload>)>) -> Result<(), StoreError> {
+        let mut changes = changes.into_iter().peekable();
+        while changes.peek().is_some() {
+            let written =
+                self.transact::<_, WriteError>(Now { mono_ms: 0, wall_ms: self.wall_ms }, |transaction| {
+                    let (mut rows, mut bytes) = (0, 0);
+                    while let Some((key, payload)) =
+                        changes.next_if(|_| bytes < DELTA_BYTES / 4 && rows < DELTA_PUTS / 4)
+                    {
+                        rows += 1;
+                        bytes += key.as_bytes().len() + payload.as_ref().map_or(0, |payload| payload.len());
+                        match payload {
+                            Some(payload) => transaction.put(key, payload)?,
+                            None => transaction.remove(key)?,
+                        }
+                    }
+                    Ok(())
+                });
+            match written {
+                Ok(_) => {}
+                Err(WriteError::Store(error)) => return Err(error),
+                // These rows were written before in larger transactions, so no limit is the cause.
+                Err(error) => return Err(StoreError::Damaged(alloc::format!("{error}"))),
+            }
+        }
+        Ok(())
+    }
+}

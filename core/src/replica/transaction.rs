@@ -1,0 +1,202 @@
+//! A running transaction: staged writes over a [`Reader`].
+
+use alloc::vec::Vec;
+use core::cmp::Ordering;
+
+use crate::clock::Timestamp;
+use crate::codec;
+use crate::id::{Dot, ReplicaId};
+use crate::replica::errors::WriteError;
+use crate::replica::pending::Staged;
+use crate::replica::reader::Reader;
+use crate::row::expiry::is_expired;
+use crate::row::{
+    DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, scan_under,
+};
+use crate::state::recent::RecentRows;
+use crate::store::{RowMap, Store};
+
+/// A transaction being written. Its reads see its own writes. Other reads see them when it has ended.
+pub struct Transaction<'a, S> {
+    reader: Reader<'a, S>,
+    /// The dot and the time that staged rows show to reads. The transaction's first dot.
+    dot: Dot,
+    time: Timestamp,
+    staged: &'a mut RowMap<Staged>,
+    /// The number of staged rows that were dropped.
+    dropped: usize,
+    forces: bool,
+    recent: RecentRows,
+    /// The number of [fresh](WriteRows::fresh) dots that it has given out.
+    pub(super) names: u64,
+    /// See [`WriteRows::note_edit`].
+    pub(super) edits: Vec<Option<RowKey>>,
+}
+
+impl<'a, S: Store> Transaction<'a, S> {
+    #[inline]
+    pub(super) fn new(
+        reader: Reader<'a, S>,
+        dot: Dot,
+        time: Timestamp,
+        staged: &'a mut RowMap<Staged>,
+    ) -> Self {
+        staged.clear();
+        let (dropped, forces, recent, names, edits) = Default::default();
+        Self { reader, dot, time, staged, dropped, forces, recent, names, edits }
+    }
+
+    /// The rows that changed last before this transaction, and those that it has written.
+    pub const fn recent_rows(&self) -> [&RecentRows; 2] {
+        [self.reader.recent_rows(), &self.recent]
+    }
+
+    /// Sets whether [`Self::drop_unchanged`] keeps the puts that follow.
+    pub const fn force(&mut self, forces: bool) {
+        self.forces = forces;
+    }
+
+    /// Drops each put whose row already holds that value and no other. Returns whether it dropped any.
+    ///
+    /// A put into a row with conflicting values stays, because it resolves the conflict.
+    pub fn drop_unchanged(&mut self) -> Result<bool, WriteError> {
+        let mut unchanged = Vec::new();
+        for number in self.staged.numbers() {
+            let (key, Staged { payload, is_forced, is_dropped }) =
+                (self.staged.key(number), &self.staged[number]);
+            let value = payload.as_ref().and_then(|payload| plain_value(key, payload));
+            if value.is_some() && !is_forced && !is_dropped {
+                self.reader.peek(key, &mut |live| {
+                    let is_equal = |entry: &Entry| plain_value(key, &entry.payload) == value;
+                    unchanged.extend((!live.is_empty() && live.iter().all(is_equal)).then_some(number));
+                })?;
+            }
+        }
+        unchanged.iter().for_each(|number| self.staged[*number].is_dropped = true);
+        self.dropped += unchanged.len();
+        Ok(!unchanged.is_empty())
+    }
+
+    #[inline]
+    fn stage(&mut self, key: RowKey, payload: Option<Payload>) {
+        self.recent.push(&key);
+        let mut staged = Staged { is_forced: self.forces && payload.is_some(), is_dropped: false, payload };
+        match self.staged.find(&key) {
+            Ok(number) => {
+                let before = &mut self.staged[number];
+                staged.is_forced |= before.is_forced;
+                self.dropped -= usize::from(before.is_dropped);
+                *before = staged;
+            }
+            Err(missing) => drop(self.staged.insert(missing, key, staged)),
+        }
+    }
+
+    #[inline]
+    fn staged(&self, key: &RowKey) -> Option<&Staged> {
+        self.staged.get(key).filter(|staged| !staged.is_dropped)
+    }
+
+    /// The staged rows of an object, from `key` on or below it.
+    fn scan_staged(
+        &self,
+        object: &Object,
+        key: &[u8],
+        is_descending: bool,
+    ) -> impl Iterator<Item = (&RowKey, Option<Entry>)> {
+        let rows = self
+            .staged
+            .scan(key, is_descending)
+            .take_while(|(key, _)| key.as_bytes().starts_with(object.prefix()));
+        rows.filter(|(_, staged)| !staged.is_dropped).map(|(key, staged)| (key, self.shown(key, staged)))
+    }
+
+    fn shown(&self, key: &RowKey, staged: &Staged) -> Option<Entry> {
+        let entry = Entry::new(key, self.dot, self.time, staged.payload.clone()?);
+        (!is_expired(key, &entry, self.reader.wall_ms)).then_some(entry)
+    }
+}
+
+impl<S: Store> ReadRows for Transaction<'_, S> {
+    type Error = WriteError;
+
+    fn entries(&self, key: &RowKey) -> Result<Vec<Entry>, WriteError> {
+        match self.staged(key) {
+            Some(staged) => Ok(self.shown(key, staged).into_iter().collect()),
+            None => Ok(self.reader.entries(key)?),
+        }
+    }
+
+    #[inline]
+    fn peek(&self, key: &RowKey, visit: &mut dyn FnMut(&[Entry])) -> Result<(), WriteError> {
+        match self.staged(key) {
+            Some(staged) => visit(self.shown(key, staged).as_slice()),
+            None => self.reader.peek(key, visit)?,
+        }
+        Ok(())
+    }
+
+    /// `None` after the first write: the state after the transaction has no number yet.
+    fn state(&self) -> Option<u64> {
+        self.reader.state().filter(|_| self.staged.len() == self.dropped)
+    }
+
+    fn scan(&self, object: &Object, from: &[u8], visit: VisitRows<'_>) -> Result<(), WriteError> {
+        let first = object.row(from).map_err(DataError::from)?;
+        let scan = |visit: VisitRows<'_>| Ok(self.reader.scan(object, from, visit)?);
+        scan_under(scan, self.scan_staged(object, first.as_bytes(), false), Ordering::Greater, visit)
+    }
+
+    fn scan_back(&self, object: &Object, end: Option<&[u8]>, visit: VisitRows<'_>) -> Result<(), WriteError> {
+        let above = object.bytes_below(end).map_err(DataError::from)?;
+        let scan = |visit: VisitRows<'_>| Ok(self.reader.scan_back(object, end, visit)?);
+        scan_under(scan, self.scan_staged(object, &above, true), Ordering::Less, visit)
+    }
+}
+
+impl<S: Store> WriteRows for Transaction<'_, S> {
+    fn author(&self) -> ReplicaId {
+        self.dot.replica
+    }
+
+    fn time(&self) -> Timestamp {
+        self.time
+    }
+
+    fn wall_ms(&self) -> u64 {
+        self.reader.wall_ms
+    }
+
+    fn fresh(&mut self) -> Dot {
+        self.names += 1;
+        Dot::new(self.dot.replica, self.dot.seq + self.names - 1)
+    }
+
+    #[inline]
+    fn put(&mut self, key: RowKey, payload: Payload) -> Result<(), WriteError> {
+        self.stage(key, Some(payload));
+        Ok(())
+    }
+
+    fn remove(&mut self, key: RowKey) -> Result<(), WriteError> {
+        self.stage(key, None);
+        Ok(())
+    }
+
+    fn note_edit(&mut self, typing: Option<RowKey>) {
+        self.edits.push(typing);
+    }
+}
+
+/// The value and expiry in a payload. `None` for kinds where repeating a payload has a meaning, such as renewing a claim.
+fn plain_value<'a>(key: &RowKey, mut payload: &'a [u8]) -> Option<&'a [u8]> {
+    match key.kind() {
+        Kind::LWW_MAP | Kind::LWW_REGISTER | Kind::MV_REGISTER | Kind::OR_SET | Kind::FLAG => Some(payload),
+        // The value of an item follows its position.
+        Kind::LIST if key.element().last() == Some(&1) => {
+            let position = codec::number::take_length(&mut payload).ok()?;
+            payload.get(position..)
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,120 @@
+//! Immutable bytes that are cheap to create and to clone: the storage of row keys and payloads.
+//!
+//! Most keys and many payloads are short. They lie inline, so a write neither allocates nor counts references for them.
+
+use alloc::sync::Arc;
+use core::cmp::Ordering;
+use core::hash::{Hash, Hasher};
+use core::ops::Deref;
+
+/// Holds a path of eight bytes and a UUID as text. The whole type then has 48 bytes.
+const INLINE: usize = 46;
+
+/// Compares and hashes like a slice.
+#[derive(Clone)]
+pub(crate) enum Bytes {
+    Inline { len: u8, bytes: [u8; INLINE] },
+    Shared(Arc<[u8]>),
+}
+
+impl Bytes {
+    /// Concatenates the parts.
+    #[inline]
+    pub(crate) fn join(parts: &[&[u8]]) -> Self {
+        let len: usize = parts.iter().map(|part| part.len()).sum();
+        let Some(len) = u8::try_from(len).ok().filter(|_| len <= INLINE) else { return Self::share(parts) };
+        let (mut bytes, mut end) = ([0; INLINE], 0);
+        for part in parts {
+            bytes[end..end + part.len()].copy_from_slice(part);
+            end += part.len();
+        }
+        Self::Inline { len, bytes }
+    }
+
+    fn share(parts: &[&[u8]]) -> Self {
+        match parts {
+            [whole] => Self::Shared((*whole).into()),
+            _ => Self::Shared(parts.concat().into()),
+        }
+    }
+}
+
+impl From<&[u8]> for Bytes {
+    #[inline]
+    fn from(bytes: &[u8]) -> Self {
+        Self::join(&[bytes])
+    }
+}
+
+impl Default for Bytes {
+    fn default() -> Self {
+        Self::Inline { len: 0, bytes: [0; INLINE] }
+    }
+}
+
+impl Deref for Bytes {
+    type Target = [u8];
+
+    #[inline]
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Inline { len, bytes } => &bytes[..usize::from(*len).min(INLINE)],
+            Self::Shared(bytes) => bytes,
+        }
+    }
+}
+
+impl PartialEq for Bytes {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        match (self, other) {
+            // The unused bytes are zero, and whole arrays compare without a call.
+            (Self::Inline { len, bytes }, Self::Inline { len: other_len, bytes: other }) => {
+                len == other_len && bytes == other
+            }
+            _ => **self == **other,
+        }
+    }
+}
+
+impl Eq for Bytes {}
+
+impl PartialOrd for Bytes {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for Bytes {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        (**self).cmp(other)
+    }
+}
+
+impl Hash for Bytes {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (**self).hash(state);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::vec::Vec;
+
+    use super::*;
+
+    #[test]
+    fn inline_and_shared_bytes_read_and_compare_alike() {
+        let all: Vec<u8> = (1..=100).collect();
+        for len in 0..all.len() {
+            let (front, back) = all[..len].split_at(len / 3);
+            let joined = Bytes::join(&[front, back]);
+            assert_eq!(*joined, all[..len]);
+            assert!(joined == Bytes::Shared(all[..len].into()) && joined < Bytes::from(&all[..=len]));
+            assert_eq!(matches!(joined, Bytes::Inline { .. }), len <= INLINE);
+        }
+        assert_eq!(size_of::<Option<Bytes>>(), 48);
+    }
+}

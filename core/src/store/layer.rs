@@ -1,0 +1,197 @@
+//! The changes of one commit, as typed rows and dots. The other tables are bytes.
+//!
+//! The engine writes into a layer and reads from it, and the commit shares it with the store. So a row is neither
+//! copied nor encoded until a store needs its bytes.
+
+use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
+use core::ops::Deref;
+
+use serde::{Deserialize, Serialize};
+
+use crate::id::{ContentHash, Dot, ReplicaId};
+use crate::row::stored::{row_bytes, write_row};
+use crate::row::{Entry, RowKey};
+use crate::store::Table;
+use crate::store::dot_map::DotMap;
+use crate::store::order::Position;
+use crate::store::row_map::RowMap;
+
+/// The live entries of a row, in dot order. Nearly every row has one.
+#[derive(Clone, Debug, Default)]
+pub(crate) enum Row {
+    #[default]
+    Empty,
+    One(Entry),
+    Many(Vec<Entry>),
+}
+
+impl From<Vec<Entry>> for Row {
+    fn from(mut entries: Vec<Entry>) -> Self {
+        if entries.len() > 1 { Self::Many(entries) } else { entries.pop().map_or(Self::Empty, Self::One) }
+    }
+}
+
+impl Deref for Row {
+    type Target = [Entry];
+
+    #[inline]
+    fn deref(&self) -> &[Entry] {
+        match self {
+            Self::Empty => &[],
+            Self::One(entry) => core::slice::from_ref(entry),
+            Self::Many(entries) => entries,
+        }
+    }
+}
+
+/// The author of a change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Origin {
+    /// The replica that wrote or removed.
+    pub author: ReplicaId,
+    /// Whether the change was made in this store.
+    pub local: bool,
+}
+
+/// A changed row.
+#[derive(Clone, Default)]
+pub(crate) struct Slot {
+    pub(crate) row: Row,
+    /// The author of the last change. A snapshot has none.
+    pub(crate) origin: Option<Origin>,
+    /// The row has one local entry, whose content hash is not computed yet. Many such entries are overwritten first.
+    pub(crate) is_unhashed: bool,
+}
+
+impl Slot {
+    #[inline]
+    pub(crate) fn compute_hash(&mut self, key: &RowKey) {
+        if let (Row::One(entry), true) = (&mut self.row, core::mem::take(&mut self.is_unhashed)) {
+            entry.compute_hash(key);
+        }
+    }
+
+    /// The entries with their hashes.
+    pub(crate) fn hashed(&self, key: &RowKey) -> Row {
+        let mut slot = self.clone();
+        slot.compute_hash(key);
+        slot.row
+    }
+
+    pub(crate) fn hash_of(&self, key: &RowKey, dot: &Dot) -> Option<ContentHash> {
+        let find = |row: &Row| row.iter().find(|entry| entry.dot == *dot).map(|entry| entry.hash);
+        if self.is_unhashed { find(&self.hashed(key)) } else { find(&self.row) }
+    }
+}
+
+/// The row number of a dot that is no longer live.
+pub(crate) const DEAD: u32 = u32::MAX;
+
+/// The stored size of a dot and a content hash.
+const DOT_BYTES: usize = 24 + 16;
+
+/// New values by key. `None` removes the key.
+pub(crate) type ChangedKeys = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
+/// See the module page.
+#[derive(Clone, Default)]
+pub(crate) struct Layer {
+    pub(crate) rows: RowMap<Slot>,
+    /// Changed dots: the number of the row that holds the entry, or [`DEAD`].
+    pub(crate) dots: DotMap,
+    /// The other tables, by number.
+    plain: [ChangedKeys; Table::ALL.len()],
+    /// An upper bound for the stored size of all changes.
+    bytes: usize,
+}
+
+impl Layer {
+    /// The number of changed keys.
+    pub(crate) fn len(&self) -> usize {
+        self.rows.len() + self.dots.len() + self.plain.iter().map(BTreeMap::len).sum::<usize>()
+    }
+
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// The changes of a table other than rows and dots.
+    pub(crate) const fn table(&self, table: Table) -> &ChangedKeys {
+        &self.plain[table as usize]
+    }
+
+    pub(crate) fn change(&mut self, table: Table, key: Vec<u8>, value: Option<Vec<u8>>) {
+        debug_assert!(!matches!(table, Table::Rows | Table::Dots), "rows and dots are typed");
+        self.bytes += key.len() + value.as_ref().map_or(0, Vec::len);
+        self.plain[table as usize].insert(key, value);
+    }
+
+    /// Adds a row where [`RowMap::find`] reported it as missing, and returns its number.
+    #[inline]
+    pub(crate) fn add_row(&mut self, missing: Position, key: &RowKey, row: Row) -> u32 {
+        self.bytes += key.as_bytes().len() + row_bytes(&row);
+        self.rows.insert(missing, key.clone(), Slot { row, origin: None, is_unhashed: false })
+    }
+
+    #[inline]
+    pub(crate) fn set_row(&mut self, number: u32, row: Row) -> &mut Slot {
+        let slot = &mut self.rows[number];
+        self.bytes = self.bytes + row_bytes(&row) - row_bytes(&slot.row);
+        slot.row = row;
+        slot
+    }
+
+    /// Removes the newest rows until this many are left. No dot may refer to them.
+    pub(crate) fn truncate(&mut self, rows: usize) {
+        while self.rows.len() > rows
+            && let Some((key, slot)) = self.rows.pop()
+        {
+            self.bytes -= key.as_bytes().len() + row_bytes(&slot.row);
+        }
+    }
+
+    /// Marks a dot as live in a row, or as [`DEAD`].
+    #[inline]
+    pub(crate) fn put_dot(&mut self, dot: Dot, row: u32) {
+        self.bytes += DOT_BYTES + if row == DEAD { 0 } else { self.rows.key(row).as_bytes().len() };
+        self.dots.insert(dot, row);
+    }
+
+    /// The content hash and the key of a dot, from its number in `dots`.
+    pub(crate) fn location(&self, dot: &Dot, row: u32) -> Option<(ContentHash, &RowKey)> {
+        let key = (row != DEAD).then(|| self.rows.key(row))?;
+        Some((self.rows[row].hash_of(key, dot).expect("a live dot has an entry in its row"), key))
+    }
+
+    /// Visits all changes in their stored form, by table and key.
+    pub(crate) fn visit<E>(&self, visit: VisitChanges<'_, E>) -> Result<(), E> {
+        let mut value = Vec::new();
+        for table in Table::ALL {
+            match table {
+                Table::Rows => self.rows.numbers().try_for_each(|number| {
+                    let Slot { row, is_unhashed, .. } = &self.rows[number];
+                    assert!(!is_unhashed, "a commit holds only sealed writes");
+                    value.clear();
+                    write_row(row, &mut value);
+                    visit(table, self.rows.key(number).as_bytes(), (!row.is_empty()).then_some(&value))
+                })?,
+                Table::Dots => self.dots.iter().try_for_each(|(dot, row)| {
+                    value.clear();
+                    let location = self.location(&dot, row);
+                    location
+                        .inspect(|(hash, key)| super::format::write_dot(hash, key.as_bytes(), &mut value));
+                    visit(table, &dot.to_bytes(), location.map(|_| value.as_slice()))
+                })?,
+                _ => self
+                    .table(table)
+                    .iter()
+                    .try_for_each(|(key, value)| visit(table, key, value.as_deref()))?,
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Receives a table, a key, and the new value.
+pub(crate) type VisitChanges<'a, E> = &'a mut dyn FnMut(Table, &[u8], Option<&[u8]>) -> Result<(), E>;

@@ -1,0 +1,330 @@
+//! An index of numbers, sorted by keys that the caller stores.
+//!
+//! It is a prefix B-tree of two levels (Bayer and Unterauer, 1977). Each node stores the common prefix of its keys, and the
+//! next four bytes of each key. A search fetches a whole key only if those four bytes match. So it rarely misses the cache,
+//! and a number costs about 12 bytes.
+
+use alloc::vec::Vec;
+
+use crate::row::Bytes;
+
+/// Most numbers in a leaf. Tests use small leaves, so that they split and empty often.
+const LEAF: usize = if cfg!(test) { 4 } else { 256 };
+
+/// Beyond this many leaves, a leaf is probably not in the processor's cache.
+const CACHED_LEAVES: usize = if cfg!(test) { 4 } else { 64 };
+
+/// Returns the key of a number.
+pub(super) type KeyOf<'a, 'k> = &'a dyn Fn(u32) -> &'k [u8];
+
+/// See the module page.
+#[derive(Clone, Default)]
+pub(super) struct Order {
+    /// The leaf below all bounds. Only this leaf may be empty.
+    first: Node,
+    /// The other leaves, in no order.
+    leaves: Vec<Leaf>,
+    /// Positions in `leaves`, sorted by their bounds.
+    root: Node,
+}
+
+#[derive(Clone)]
+struct Leaf {
+    /// Greater than the keys of the leaves before, and not greater than the keys of this one.
+    bound: Bytes,
+    node: Node,
+}
+
+/// The position of a number, or of a missing key. It is valid until the index changes.
+#[derive(Clone, Copy)]
+pub(crate) struct Position {
+    /// How many leaves come before.
+    rank: usize,
+    at: usize,
+}
+
+impl Order {
+    #[inline]
+    pub(super) fn find(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Result<Position, Position> {
+        if self.first.cells.is_empty() && self.leaves.is_empty() {
+            return Err(Position { rank: 0, at: 0 });
+        }
+        let rank = self.rank(key);
+        let position = |at| Position { rank, at };
+        self.leaf(rank).search(key, self.leaves.len() > CACHED_LEAVES, key_of).map(position).map_err(position)
+    }
+
+    #[inline]
+    pub(super) fn number(&self, position: Position) -> u32 {
+        number(self.leaf(position.rank).cells[position.at])
+    }
+
+    /// Adds a number where [`Order::find`] reported its key as missing.
+    pub(super) fn insert(&mut self, Position { rank, at }: Position, added: u32, key_of: KeyOf<'_, '_>) {
+        let leaf = self.leaf_mut(rank);
+        if leaf.cells.len() < LEAF {
+            return leaf.insert(at, added, key_of);
+        }
+        // Ascending keys leave full leaves behind.
+        let middle = if at == LEAF { LEAF } else { LEAF / 2 };
+        let mut right = leaf.split_off(middle, key_of);
+        if at < middle {
+            leaf.insert(at, added, key_of);
+        } else {
+            right.insert(at - middle, added, key_of);
+        }
+        let index = u32::try_from(self.leaves.len()).expect("there are fewer leaves than numbers");
+        self.leaves.push(Leaf { bound: key_of(number(right.cells[0])).into(), node: right });
+        self.root.insert(rank, index, &|index| &self.leaves[index as usize].bound);
+    }
+
+    pub(super) fn remove(&mut self, Position { rank, at }: Position) -> u32 {
+        let leaf = self.leaf_mut(rank);
+        let removed = number(leaf.cells.remove(at));
+        if leaf.cells.is_empty() && rank > 0 {
+            let index = number(self.root.cells.remove(rank - 1));
+            // The last leaf moves into the gap.
+            if let Some(last) = self.leaves.get(index as usize + 1..).and_then(<[Leaf]>::last) {
+                let moved = self.rank(&last.bound) - 1;
+                self.root.cells[moved] = self.root.cells[moved] & HEAD | u64::from(index);
+            }
+            self.leaves.swap_remove(index as usize);
+        }
+        removed
+    }
+
+    /// Removes all numbers, and keeps the memory of one leaf.
+    pub(super) fn clear(&mut self) {
+        self.first.cells.clear();
+        self.leaves.clear();
+        self.root.cells.clear();
+    }
+
+    /// All numbers, ascending.
+    pub(super) fn iter(&self) -> Cursor<'_> {
+        Cursor { order: self, rank: 0, cells: self.first.cells.iter(), is_descending: false }
+    }
+
+    /// The numbers from `key` on, ascending; or those below it, descending.
+    pub(super) fn scan(&self, key: &[u8], is_descending: bool, key_of: KeyOf<'_, '_>) -> Cursor<'_> {
+        let Position { rank, at } = self.find(key, key_of).unwrap_or_else(|missing| missing);
+        let (below, from) = self.leaf(rank).cells.split_at(at);
+        Cursor { order: self, rank, cells: if is_descending { below } else { from }.iter(), is_descending }
+    }
+
+    #[inline]
+    fn rank(&self, key: &[u8]) -> usize {
+        if self.root.cells.is_empty() {
+            return 0;
+        }
+        let found = self.root.search(key, false, &|index| &self.leaves[index as usize].bound);
+        found.map_or_else(|missing| missing, |at| at + 1)
+    }
+
+    #[inline]
+    fn leaf(&self, rank: usize) -> &Node {
+        match rank.checked_sub(1) {
+            Some(at) => &self.leaves[number(self.root.cells[at]) as usize].node,
+            None => &self.first,
+        }
+    }
+
+    fn leaf_mut(&mut self, rank: usize) -> &mut Node {
+        match rank.checked_sub(1) {
+            Some(at) => &mut self.leaves[number(self.root.cells[at]) as usize].node,
+            None => &mut self.first,
+        }
+    }
+}
+
+/// Iterates over the numbers of an [`Order`] in one direction.
+pub(crate) struct Cursor<'a> {
+    order: &'a Order,
+    rank: usize,
+    cells: core::slice::Iter<'a, u64>,
+    is_descending: bool,
+}
+
+impl Iterator for Cursor<'_> {
+    type Item = u32;
+
+    #[inline]
+    fn next(&mut self) -> Option<u32> {
+        loop {
+            let cell = if self.is_descending { self.cells.next_back() } else { self.cells.next() };
+            if let Some(cell) = cell {
+                return Some(number(*cell));
+            }
+            self.rank = match self.is_descending {
+                true => self.rank.checked_sub(1)?,
+                false => Some(self.rank + 1).filter(|rank| *rank <= self.order.root.cells.len())?,
+            };
+            self.cells = self.order.leaf(self.rank).cells.iter();
+        }
+    }
+}
+
+/// Numbers in the order of their keys.
+#[derive(Clone, Default)]
+struct Node {
+    /// All keys start with this.
+    prefix: Bytes,
+    /// The four bytes after the prefix in the upper half, padded with zeros. The number in the lower half.
+    cells: Vec<u64>,
+}
+
+const HEAD: u64 = !0 << 32;
+
+impl Node {
+    fn search(&self, key: &[u8], is_uncached: bool, key_of: KeyOf<'_, '_>) -> Result<usize, usize> {
+        let Some(rest) = key.strip_prefix(&*self.prefix) else {
+            return Err(if *key < *self.prefix { 0 } else { self.cells.len() });
+        };
+        let head = head(rest);
+        let first = if is_uncached {
+            count_below(&self.cells, head)
+        } else {
+            self.cells.partition_point(|cell| *cell < head)
+        };
+        let ties = match self.cells[first..] {
+            [_, second, ..] if second & HEAD == head => {
+                self.cells[first..].partition_point(|cell| cell & HEAD == head)
+            }
+            [only, ..] if only & HEAD == head => 1,
+            _ => return Err(first),
+        };
+        let found = self.cells[first..first + ties].binary_search_by(|cell| key_of(number(*cell)).cmp(key));
+        found.map(|at| first + at).map_err(|at| first + at)
+    }
+
+    fn insert(&mut self, at: usize, added: u32, key_of: KeyOf<'_, '_>) {
+        let key = key_of(added);
+        if self.cells.is_empty() {
+            self.prefix = key.into();
+        } else if (at == 0 || at == self.cells.len()) && !key.starts_with(&self.prefix) {
+            self.set_prefix(&key[..common(key, &self.prefix)], key_of);
+        }
+        self.cells.insert(at, head(&key[self.prefix.len()..]) | u64::from(added));
+    }
+
+    fn split_off(&mut self, at: usize, key_of: KeyOf<'_, '_>) -> Self {
+        let mut right = Self { prefix: self.prefix.clone(), cells: Vec::with_capacity(LEAF) };
+        right.cells.extend(self.cells.drain(at..));
+        self.extend_prefix(key_of);
+        right.extend_prefix(key_of);
+        right
+    }
+
+    /// Fewer keys may have a longer common prefix.
+    fn extend_prefix(&mut self, key_of: KeyOf<'_, '_>) {
+        let Some((first, last)) = self.cells.first().zip(self.cells.last()) else { return };
+        let (first, last) = (key_of(number(*first)), key_of(number(*last)));
+        let common = common(first, last);
+        // A new prefix costs a fetch of each key. It pays only if many keys have the same four bytes.
+        let ties = || self.cells.windows(2).filter(|pair| (pair[0] ^ pair[1]) & HEAD == 0).count();
+        if common > self.prefix.len() && ties() > self.cells.len() / 32 {
+            self.set_prefix(&first[..common], key_of);
+        }
+    }
+
+    fn set_prefix(&mut self, prefix: &[u8], key_of: KeyOf<'_, '_>) {
+        self.prefix = prefix.into();
+        for cell in &mut self.cells {
+            *cell = head(&key_of(number(*cell))[prefix.len()..]) | *cell & !HEAD;
+        }
+    }
+}
+
+/// The number of sorted cells below `head`.
+///
+/// Each round compares seven cells that do not depend on each other. The processor loads them together, so a search
+/// waits for memory about twice, where a binary search would wait five times.
+#[inline]
+fn count_below(mut cells: &[u64], head: u64) -> usize {
+    let mut skipped = 0;
+    while cells.len() >= 8 {
+        let step = cells.len() / 8;
+        let below = (1..8).map(|part| usize::from(cells[part * step - 1] < head)).sum::<usize>();
+        cells = &cells[below * step..if below == 7 { cells.len() } else { (below + 1) * step }];
+        skipped += below * step;
+    }
+    skipped + cells.iter().map(|cell| usize::from(*cell < head)).sum::<usize>()
+}
+
+#[allow(clippy::cast_possible_truncation, reason = "the number is the lower half")]
+const fn number(cell: u64) -> u32 {
+    cell as u32
+}
+
+#[inline]
+fn head(rest: &[u8]) -> u64 {
+    let head =
+        rest.first_chunk().copied().unwrap_or_else(|| core::array::from_fn(|at| *rest.get(at).unwrap_or(&0)));
+    u64::from(u32::from_be_bytes(head)) << 32
+}
+
+/// The length of the common prefix.
+fn common(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(one, other)| one == other).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+
+    use quickcheck::{Arbitrary, Gen};
+    use rejoin_testkit::properties;
+
+    use super::*;
+
+    /// Keys with common prefixes, and with zeros where other keys end.
+    #[derive(Clone, Debug)]
+    struct Key(Vec<u8>);
+
+    impl Arbitrary for Key {
+        fn arbitrary(g: &mut Gen) -> Self {
+            let stem: &[u8] = g.choose(&[&b""[..], b"m", b"map\0", b"map\0some element"]).unwrap();
+            let length = usize::arbitrary(g) % 8;
+            let tail = (0..length).map(|_| *g.choose(&[0, 0, 1, 128, 255]).unwrap());
+            Self(stem.iter().copied().chain(tail).collect())
+        }
+    }
+
+    fn agrees(order: &Order, key_of: KeyOf<'_, '_>, model: &BTreeMap<Vec<u8>, u32>, key: &[u8]) -> bool {
+        let found = order.find(key, key_of).ok().map(|position| order.number(position));
+        let from = model.range(key.to_vec()..).map(|(_, number)| *number);
+        let below = model.range(..key.to_vec()).rev().map(|(_, number)| *number);
+        order.leaves.iter().all(|leaf| (1..=LEAF).contains(&leaf.node.cells.len()))
+            && found == model.get(key).copied()
+            && order.scan(key, false, key_of).eq(from)
+            && order.scan(key, true, key_of).eq(below)
+    }
+
+    properties! {
+        fn the_wide_search_agrees_with_a_binary_search(cells: Vec<u8>, head: u8) -> bool {
+            let mut cells: Vec<u64> = cells.into_iter().map(u64::from).collect();
+            cells.sort_unstable();
+            count_below(&cells, head.into()) == cells.partition_point(|cell| *cell < head.into())
+        }
+
+        fn it_agrees_with_a_sorted_map(keys: Vec<Key>, steps: Vec<u32>) -> bool {
+            let key_of: KeyOf<'_, '_> = &|number| &keys[number as usize].0;
+            let (mut order, mut model) = (Order::default(), BTreeMap::new());
+            // Adds all keys, toggles some, and removes the rest.
+            let count = u32::try_from(keys.len()).unwrap();
+            let toggled = steps.iter().filter_map(|step| step.checked_rem(count));
+            (0..count).chain(toggled).chain(0..count).all(|number| {
+                let key = key_of(number);
+                match order.find(key, key_of) {
+                    Err(missing) => {
+                        order.insert(missing, number, key_of);
+                        model.insert(key.to_vec(), number);
+                    }
+                    Ok(position) => assert_eq!(Some(order.remove(position)), model.remove(key)),
+                }
+                order.iter().eq(model.values().copied())
+                    && (0..count).step_by(7).chain([number]).all(|other| agrees(&order, key_of, &model, key_of(other)))
+            })
+        }
+    }
+}
