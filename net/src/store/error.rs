@@ -124,7 +124,7 @@ pub(super) fn guard<T, E: Into<redb::Error>>(work: impl FnOnce() -> Result<T, E>
     let outcome = catch_unwind(AssertUnwindSafe(work));
     GUARDED.set(outer);
     match outcome {
-        Ok(result) => result.map_err(|error| store_error(error.into())),
+        Ok(result) => result.map_err(failed),
         Err(panic) => Err(StoreError::Damaged(words(panic.as_ref()))),
     }
 }
@@ -136,9 +136,9 @@ fn words(panic: &(dyn Any + Send)) -> String {
 }
 
 /// Converts an error of redb.
-pub(super) fn store_error(error: redb::Error) -> StoreError {
+pub(super) fn failed(error: impl Into<redb::Error>) -> StoreError {
     use redb::Error as E;
-    match error {
+    match error.into() {
         E::Io(error) => io_error(&error),
         E::Corrupted(why) => StoreError::Damaged(why),
         E::PreviousIo => StoreError::Io("reading failed before; open the store again".into()),

@@ -26,7 +26,7 @@ impl FreshStore {
         let (fresh, disk) = open::fresh(path)?;
         let mut begun = Self { store: None, fresh, path: path.to_owned() };
         let place = path.display().to_string();
-        begun.store = Some(RedbStore::on(Shared::open(disk, options, &place)?, &place)?);
+        begun.store = Some(RedbStore::on(Shared::open(disk, options, &place, false)?, &place)?);
         Ok(begun)
     }
 

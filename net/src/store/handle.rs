@@ -1,31 +1,52 @@
 //! One open redb database on its buffered backend.
 
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{PoisonError, RwLock};
 
-use redb::{Database, ReadOnlyTable, ReadableDatabase, WriteTransaction};
+use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTableMetadata, WriteTransaction};
+use rejoin_core::codec;
 use rejoin_core::store::{Commit, Merged, StoreError, Table};
 
 use super::buffered_backend::BufferedBackend;
-use super::error::{closed, guard};
-use super::transaction::Transaction;
-use super::{COUNT, Definition, HOST, STORE, definition};
+use super::error::{closed, failed, guard};
+use super::layout::{
+    Bytes, COUNT, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, STORE, count_key, entry_count,
+};
+use super::table::TableReader;
+use super::transaction::{Transaction, set};
 
 /// A change of the host table: a key, and its new value or `None` to remove it.
 pub type HostChange = (Vec<u8>, Option<Vec<u8>>);
 
-/// The engine's tables in one snapshot, indexed by table number.
-pub(super) type Tables = Vec<ReadOnlyTable<&'static [u8], &'static [u8]>>;
+/// The tables of one snapshot.
+pub(super) struct Tables {
+    /// Indexed by table number.
+    readers: Vec<TableReader<ReadOnlyTable<Bytes, Bytes>>>,
+    store: ReadOnlyTable<Bytes, Bytes>,
+}
+
+impl Tables {
+    pub(super) fn reader(&self, table: Table) -> &TableReader<ReadOnlyTable<Bytes, Bytes>> {
+        &self.readers[table as usize]
+    }
+
+    pub(super) fn count(&self, table: Table) -> Result<u64, StoreError> {
+        let reader = self.reader(table);
+        if reader.is_packed() { entry_count(&self.store, table) } else { guard(|| reader.table().len()) }
+    }
+}
 
 /// An open database. Readers keep it open until it is closed explicitly.
 pub(super) struct Handle {
     /// `None` once closed. Row reads do not take this lock, because open tables are independent of it.
     database: RwLock<Option<Database>>,
     backend: BufferedBackend,
+    pub(super) layout: Layout,
 }
 
 impl Handle {
-    pub(super) fn new(database: Database, backend: BufferedBackend) -> Arc<Self> {
-        Arc::new(Self { database: RwLock::new(Some(database)), backend })
+    /// The layout is that of a new file, until the caller has recognised another one.
+    pub(super) const fn new(database: Database, backend: BufferedBackend) -> Self {
+        Self { database: RwLock::new(Some(database)), backend, layout: Layout::Packed }
     }
 
     pub(super) fn write_through(&self) -> Result<(), StoreError> {
@@ -46,10 +67,12 @@ impl Handle {
     pub(super) fn tables(&self) -> Result<Tables, StoreError> {
         let tables = self.read(|database| {
             let read = database.begin_read()?;
-            Ok(Table::ALL
-                .iter()
-                .map(|table| read.open_table(definition(*table)))
-                .collect::<Result<Vec<_>, _>>()?)
+            let reader = |table: Table| {
+                let opened = read.open_table(self.layout.definition(table));
+                opened.map(|opened| TableReader::new(opened, self.layout.packs(table)))
+            };
+            let readers = Table::ALL.into_iter().map(reader).collect::<Result<_, _>>()?;
+            Ok(Tables { readers, store: read.open_table(STORE)? })
         })?;
         // redb treats a failed commit as successful. The backend records the failure before redb makes that commit
         // visible.
@@ -58,12 +81,9 @@ impl Handle {
 
     /// Creates the missing tables of a new or older store. This transaction does not increase the count.
     pub(super) fn create_tables(&self, count: u64) -> Result<(), StoreError> {
-        self.transact(|transaction| {
-            for table in Table::ALL.map(definition).into_iter().chain([HOST]) {
-                transaction.open_table(table)?;
-            }
-            transaction.open_table(STORE)?.insert(COUNT, count.to_be_bytes().as_slice())?;
-            Ok(())
+        self.transact(|transaction, _| {
+            create_tables(transaction, self.layout)?;
+            set_count(transaction, count)
         })
     }
 
@@ -76,37 +96,41 @@ impl Handle {
         host: &[HostChange],
         merged: &mut Merged,
     ) -> Result<(), StoreError> {
-        let mut refused = None;
-        let done = self.transact(|transaction| {
-            for table in Table::ALL {
-                let changes = commit.changes.iter().filter(|change| change.0 == table);
-                apply(transaction, definition(table), changes.map(|(_, key, value)| (key, value)))?;
+        self.transact(|transaction, backend| {
+            let mut tables = Transaction::on(transaction, self.layout, backend);
+            *merged = commit.write(&mut tables)?;
+            tables.finish()?;
+            // Opening a table costs a page.
+            if !host.is_empty() {
+                let mut table = transaction.open_table(HOST).map_err(failed)?;
+                host.iter().try_for_each(|(key, value)| set(&mut table, key, value.as_deref()))?;
             }
-            apply(transaction, HOST, host.iter().map(|(key, value)| (key.as_slice(), value.as_deref())))?;
-            transaction.open_table(STORE)?.insert(COUNT, count.to_be_bytes().as_slice())?;
-            let Some(merge) = &commit.merge else { return Ok(()) };
-            match merge.run(&mut Transaction::on(transaction, &self.backend)?) {
-                Ok(done) => *merged = done,
-                Err(error) => {
-                    refused = Some(error);
-                    return Err(redb::Error::TransactionPoisoned);
-                }
-            }
-            Ok(())
-        });
-        refused.map_or(done, Err)
+            set_count(transaction, count)
+        })
     }
 
-    fn transact(
+    /// Commits what `work` writes, unless it fails.
+    pub(super) fn transact(
         &self,
-        work: impl FnOnce(&WriteTransaction) -> Result<(), redb::Error>,
+        work: impl FnOnce(&WriteTransaction, &BufferedBackend) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
         let done = self.read(|database| {
             let mut transaction = database.begin_write()?;
             transaction.set_two_phase_commit(true);
-            work(&transaction)?;
-            Ok(transaction.commit()?)
+            let worked = work(&transaction, &self.backend);
+            if worked.is_ok() {
+                transaction.commit()?;
+            }
+            Ok(worked)
         });
+        self.backend.failure().map_or(done.flatten(), Err)
+    }
+
+    /// Returns the free pages of the file to the file system. No snapshot may be open.
+    pub(super) fn compact(&self) -> Result<(), StoreError> {
+        let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
+        let database = database.as_mut().ok_or_else(closed)?;
+        let done = guard(|| database.compact().map(drop));
         self.backend.failure().map_or(done, Err)
     }
 
@@ -147,22 +171,22 @@ impl Drop for Handle {
     }
 }
 
-fn apply<'a>(
-    transaction: &WriteTransaction,
-    table: Definition,
-    changes: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
-) -> Result<(), redb::Error> {
-    let mut changes = changes.peekable();
-    // Opening a table costs a page.
-    if changes.peek().is_none() {
-        return Ok(());
+/// Creates the tables of a layout that are missing. The packed tables must be new.
+pub(super) fn create_tables(transaction: &WriteTransaction, layout: Layout) -> Result<(), StoreError> {
+    let open = |table| transaction.open_table(table).map_err(failed);
+    open(HOST)?;
+    for table in Table::ALL {
+        open(layout.definition(table))?;
+        if layout.packs(table) {
+            set(&mut open(STORE)?, &count_key(table), Some(&0_u64.to_be_bytes()))?;
+        }
     }
-    let mut table = transaction.open_table(table)?;
-    for (key, value) in changes {
-        match value {
-            Some(value) => table.insert(key, value)?,
-            None => table.remove(key)?,
-        };
+    match layout {
+        Layout::Plain => Ok(()),
+        Layout::Packed => set(&mut open(META)?, FORMAT_KEY, Some(&codec::encode(&FILE_FORMAT))),
     }
-    Ok(())
+}
+
+fn set_count(transaction: &WriteTransaction, count: u64) -> Result<(), StoreError> {
+    set(&mut transaction.open_table(STORE).map_err(failed)?, COUNT, Some(&count.to_be_bytes()))
 }

@@ -5,14 +5,11 @@
 //! while [`Writer`] commits on another thread. The host advances the snapshot with [`RedbStore::show`] just before it
 //! reports a commit.
 //!
-//! | table | key | value | content |
-//! |---|---|---|---|
-//! | `meta` `replicas` `rows` `dots` `log` `stage` `forks` `tree` `feed` `undo` `index` | see docs/format.md | | engine data |
-//! | `host` | bytes | bytes | the host's metadata: the name of the space, addresses, acknowledgements |
-//! | `store` | `count` | 8 bytes, big endian | the number of committed transactions |
+//! docs/format.md describes the tables of a file. The tables with an entry for each row hold packs of neighbouring
+//! entries, because redb spends time and space on each key. Files of release 0.1.0 have no packs, and opening converts them.
 //!
-//! Keys and values have redb's type `&[u8]`. A file that lacks a table is damaged or is not a store. The exception is a
-//! table that a later format added, such as `tree` in format 2: opening an older store creates it.
+//! A file that lacks a table is damaged or is not a store. The exception is a table that a later format added, such as
+//! `tree` in format 2: opening an older store creates it.
 //!
 //! **A power cut** loses what was not committed, which may include the commit in flight. A reported commit is on disk. Commits have two phases and two
 //! fsyncs, so redb always knows which of its two headers is valid. The next opening repairs the file without loss: it
@@ -30,26 +27,31 @@ mod buffered_backend;
 mod error;
 mod fresh;
 mod handle;
+mod layout;
 mod lineage;
 mod open;
+mod pack;
+mod pending;
 mod place;
 mod remains;
 mod rewrite;
+mod table;
 mod transaction;
+mod upgrade;
 mod writer;
 
 use std::fmt;
 use std::io;
-use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
-use redb::{AccessGuard, ReadOnlyTable, ReadableTableMetadata, StorageBackend, TableDefinition};
+use redb::StorageBackend;
 use rejoin_core::store::{Store, StoreError, Table, Visit};
 
 pub use error::{LockError, OpenError, panics_are_caught};
 pub use fresh::FreshStore;
 pub use handle::HostChange;
+pub use layout::FILE_FORMAT;
 pub use lineage::lineage;
 pub(crate) use place::put_in_place;
 pub use place::{DirLock, owners_file, sync_folder};
@@ -59,37 +61,11 @@ pub use writer::Writer;
 
 pub(crate) use error::io_error;
 
-use error::guard;
 use handle::{Handle, Tables};
 use writer::Shared;
 
 /// The newest store format that this build reads. The engine writes it into `meta`.
 pub use rejoin_core::store::STORE_FORMAT as FORMAT;
-
-type Definition = TableDefinition<'static, &'static [u8], &'static [u8]>;
-
-/// The table of the host.
-const HOST: Definition = TableDefinition::new("host");
-/// The table of this module.
-const STORE: Definition = TableDefinition::new("store");
-/// The key of the transaction count in that table.
-const COUNT: &[u8] = b"count";
-
-const fn definition(table: Table) -> Definition {
-    TableDefinition::new(match table {
-        Table::Meta => "meta",
-        Table::Replicas => "replicas",
-        Table::Rows => "rows",
-        Table::Dots => "dots",
-        Table::Log => "log",
-        Table::Stage => "stage",
-        Table::Forks => "forks",
-        Table::Tree => "tree",
-        Table::Feed => "feed",
-        Table::Undo => "undo",
-        Table::Index => "index",
-    })
-}
 
 /// Options for opening a store.
 #[derive(Clone, Debug)]
@@ -129,9 +105,11 @@ impl RedbStore {
         let place = path.display().to_string();
         match std::fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                open::create(path, |disk| Self::on(Shared::open(disk, options, &place)?, &place))
+                open::create(path, |disk| Self::on(Shared::open(disk, options, &place, false)?, &place))
             }
-            _ => Self::on(Shared::open(open::claim(path)?, options, &place)?, &place),
+            _ => {
+                Self::on(Shared::open(open::claim(path)?, options, &place, upgrade::has_room(path))?, &place)
+            }
         }
     }
 
@@ -143,7 +121,7 @@ impl RedbStore {
         options: &OpenOptions,
     ) -> Result<(Self, Writer), OpenError> {
         let place = "the backend";
-        Self::on(Shared::open(open::claim_backend(backend, place)?, options, place)?, place)
+        Self::on(Shared::open(open::claim_backend(backend, place)?, options, place, true)?, place)
     }
 
     fn on(shared: Arc<Shared>, place: &str) -> Result<(Self, Writer), OpenError> {
@@ -179,7 +157,7 @@ impl RedbStore {
 
     /// Returns the number of keys in a table, in constant time.
     pub fn count(&self, table: Table) -> Result<u64, StoreError> {
-        guard(|| self.table(table).len())
+        self.tables.count(table)
     }
 
     /// Returns the size of the file in bytes.
@@ -222,10 +200,6 @@ impl RedbStore {
         shared.disk.close();
         closed
     }
-
-    fn table(&self, table: Table) -> &ReadOnlyTable<&'static [u8], &'static [u8]> {
-        &self.tables[table as usize]
-    }
 }
 
 impl fmt::Debug for RedbStore {
@@ -236,53 +210,14 @@ impl fmt::Debug for RedbStore {
 
 impl Store for RedbStore {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let table = self.table(table);
-        guard(|| table.get(key).map(|found| found.map(|value| value.value().to_vec())))
+        self.tables.reader(table).get(key)
     }
 
     fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let table = self.table(table);
-        let entries = guard(|| table.range::<&[u8]>(first..))?;
-        walk(entries, |last, key| last < key, visit)
+        self.tables.reader(table).scan(first, visit)
     }
 
     fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let table = self.table(table);
-        let entries = guard(|| table.range::<&[u8]>(..end))?;
-        walk(entries.rev(), |last, key| last > key, visit)
+        self.tables.reader(table).scan_back(end, visit)
     }
-}
-
-type Guard<'a> = AccessGuard<'a, &'static [u8]>;
-
-/// Visits entries and checks the order of their keys, because a damaged tree could contain a cycle.
-fn walk<'a>(
-    mut entries: impl Iterator<Item = Result<(Guard<'a>, Guard<'a>), redb::StorageError>>,
-    in_order: impl Fn(&[u8], &[u8]) -> bool,
-    visit: Visit<'_>,
-) -> Result<(), StoreError> {
-    let mut last: Option<Vec<u8>> = None;
-    let mut next = || -> Result<_, redb::StorageError> {
-        let entry = entries.next().transpose()?;
-        // These accessors panic on a damaged page, so call them inside the guard.
-        let _ = entry.as_ref().map(|(key, value)| (key.value(), value.value()));
-        Ok(entry)
-    };
-    // The visitor runs outside the guard, so that its panics are not reported as damage.
-    while let Some((key, value)) = guard(&mut next)? {
-        let key = key.value();
-        let last = match &mut last {
-            Some(last) if !in_order(last, key) => {
-                return Err(StoreError::Damaged("keys are out of order".into()));
-            }
-            Some(last) => last,
-            last => last.insert(Vec::new()),
-        };
-        last.clear();
-        last.extend_from_slice(key);
-        if visit(key, value.value()) == ControlFlow::Break(()) {
-            break;
-        }
-    }
-    Ok(())
 }

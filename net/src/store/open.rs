@@ -15,10 +15,11 @@ use rejoin_core::codec;
 use rejoin_core::store::{StoreError, Table};
 
 use super::buffered_backend::{BufferedBackend, Disk};
-use super::error::{OpenError, guard, io_error};
+use super::error::{OpenError, failed, guard, io_error};
 use super::handle::{Handle, Tables};
+use super::layout::{COUNT, Definition, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, STORE};
 use super::place::{beside, owners_file, put_in_place};
-use super::{COUNT, FORMAT, HOST, OpenOptions, STORE, definition};
+use super::{FORMAT, OpenOptions};
 
 /// The first bytes of every redb file.
 pub(super) const MAGIC: &[u8; 9] = b"redb\x1a\x0a\xa9\x0d\x0a";
@@ -29,7 +30,7 @@ const SLOTS: [usize; 2] = [64, 192];
 /// The end of the second slot.
 const HEADER_BYTES: usize = 320;
 /// The file format of redb 3 and 4.
-const FILE_FORMAT: u8 = 3;
+const REDB_FORMAT: u8 = 3;
 
 /// Opens the file at a path, which must be a store.
 pub(super) fn claim(path: &Path) -> Result<Arc<Disk>, OpenError> {
@@ -99,7 +100,7 @@ pub(super) fn claim_backend(backend: impl StorageBackend, place: &str) -> Result
 
 /// A store that was recognised with writes buffered. Dropping it leaves the file unchanged.
 pub(super) struct Opening {
-    handle: Arc<Handle>,
+    handle: Handle,
     /// The number of committed transactions. `None` for an empty disk.
     count: Option<u64>,
     /// Whether the store lacks tables that a later format added.
@@ -117,13 +118,17 @@ impl Opening {
         self.closed
     }
 
+    pub(super) fn layout(&self) -> Layout {
+        self.handle.layout
+    }
+
     pub(super) fn tables(&self) -> Result<Tables, StoreError> {
         self.handle.tables()
     }
 
     /// Writes the buffer out and finishes the opening. An empty disk becomes an empty store, and an older store gets its
     /// missing tables.
-    pub(super) fn finish(self, place: &str) -> Result<Arc<Handle>, OpenError> {
+    pub(super) fn finish(self, place: &str) -> Result<Handle, OpenError> {
         let made = self.handle.write_through().and_then(|()| match self.count {
             Some(count) if self.missing => self.handle.create_tables(count),
             Some(_) => Ok(()),
@@ -148,10 +153,10 @@ pub(super) fn look(disk: &Arc<Disk>, options: &OpenOptions, place: &str) -> Resu
     let passed = buffered.clone();
     let opened = guard(|| -> Result<_, redb::Error> { Ok(builder.create_with_backend(passed)) });
     let opened = opened.map_err(|error| damaged(error, place))?;
-    let handle = Handle::new(opened.map_err(|error| refusal(error, place))?, buffered);
+    let mut handle = Handle::new(opened.map_err(|error| refusal(error, place))?, buffered);
     let (count, missing) = match len {
         0 => (None, false),
-        _ => recognise(&handle, place).map(|(count, missing)| (Some(count), missing))?,
+        _ => recognise(&mut handle, place).map(|(count, missing)| (Some(count), missing))?,
     };
     Ok(Opening { handle, count, missing, closed: is_clean })
 }
@@ -173,22 +178,25 @@ fn look_at_header(disk: &Disk, place: &str) -> Result<bool, OpenError> {
     if !header.starts_with(MAGIC) {
         return Err(not_a_store("it does not begin with a store's header"));
     }
-    if let Some(found) = SLOTS.map(|slot| header[slot]).into_iter().find(|found| *found != FILE_FORMAT) {
-        return Err(OpenError::OtherFile { place: place.to_owned(), found, known: FILE_FORMAT });
+    if let Some(found) = SLOTS.map(|slot| header[slot]).into_iter().find(|found| *found != REDB_FORMAT) {
+        return Err(OpenError::OtherFile { place: place.to_owned(), found, known: REDB_FORMAT });
     }
     Ok(header[MAGIC.len()] & IN_USE == 0)
 }
 
-/// Checks the tables and the format. Returns the transaction count, and whether tables of a later format are missing.
-fn recognise(handle: &Handle, place: &str) -> Result<(u64, bool), OpenError> {
+/// Checks the tables and the formats, and sets the layout. Returns the transaction count, and whether tables of a later
+/// format are missing.
+fn recognise(handle: &mut Handle, place: &str) -> Result<(u64, bool), OpenError> {
     let fail = |error| damaged(error, place);
-    let (names, format, count) = handle
+    let engine = Layout::Packed.definition(Table::Meta);
+    let (names, meta_format, engine_format, count) = handle
         .read(|database| {
             let read = database.begin_read()?;
             let names: Vec<String> = read.list_tables()?.map(|table| table.name().to_owned()).collect();
-            let format = value(&read, &names, definition(Table::Meta), b"format")?;
+            let meta_format = value(&read, &names, META, FORMAT_KEY)?;
+            let engine_format = value(&read, &names, engine, FORMAT_KEY)?;
             let count = value(&read, &names, STORE, COUNT)?;
-            Ok((names, format, count))
+            Ok((names, meta_format, engine_format, count))
         })
         .map_err(fail)?;
     let is_there = |name: &str| names.iter().any(|there| there == name);
@@ -198,12 +206,24 @@ fn recognise(handle: &Handle, place: &str) -> Result<(u64, bool), OpenError> {
             why: "its tables are not those of rejoin".into(),
         });
     }
-    let found = format.map(|format| codec::decode::<u32>(&format)).transpose();
-    let found = found.map_err(|error| fail(StoreError::Damaged(error.to_string())))?;
-    if let Some(found) = found.filter(|found| *found > FORMAT) {
-        return Err(OpenError::Newer { place: place.to_owned(), found, known: FORMAT });
-    }
-    let tables = Table::ALL.map(|table| (table.since(), definition(table))).into_iter().chain([(1, HOST)]);
+    let at_most = |format: Option<Vec<u8>>, known| {
+        let found = format.map(|format| codec::decode::<u32>(&format)).transpose();
+        match found.map_err(|error| fail(StoreError::Damaged(error.to_string())))? {
+            Some(found) if found > known => Err(OpenError::Newer { place: place.to_owned(), found, known }),
+            found => Ok(found),
+        }
+    };
+    // A packed file has all tables, whatever the format of the engine's records.
+    let (layout, found) = if is_there(engine.name()) {
+        at_most(meta_format, FILE_FORMAT)?;
+        at_most(engine_format, FORMAT)?;
+        (Layout::Packed, Some(FORMAT))
+    } else {
+        (Layout::Plain, at_most(meta_format, FORMAT)?)
+    };
+    handle.layout = layout;
+    let tables = Table::ALL.map(|table| (table.since(), layout.definition(table)));
+    let tables = tables.into_iter().chain([(1, HOST), (1, META)]);
     let mut older = false;
     for (since, table) in tables.filter(|(_, table)| !is_there(table.name())) {
         if since == 1 || found.is_some_and(|found| found >= since) {
@@ -224,7 +244,7 @@ fn recognise(handle: &Handle, place: &str) -> Result<(u64, bool), OpenError> {
 fn value(
     read: &ReadTransaction,
     names: &[String],
-    table: super::Definition,
+    table: Definition,
     key: &[u8],
 ) -> Result<Option<Vec<u8>>, redb::Error> {
     if !names.iter().any(|name| name == table.name()) {
@@ -239,8 +259,8 @@ fn refusal(error: DatabaseError, place: &str) -> OpenError {
         DatabaseError::DatabaseAlreadyOpen | DatabaseError::LockProtocolMismatch => {
             OpenError::InUse { place }
         }
-        DatabaseError::UpgradeRequired(found) => OpenError::OtherFile { place, found, known: FILE_FORMAT },
-        error => damaged(super::error::store_error(error.into()), &place),
+        DatabaseError::UpgradeRequired(found) => OpenError::OtherFile { place, found, known: REDB_FORMAT },
+        error => damaged(failed(error), &place),
     }
 }
 

@@ -16,10 +16,11 @@ use redb::{BackendError, ConcurrencyMode, ReadOnlyDatabase, ReadableDatabase, St
 use rejoin_core::store::{Store, StoreError, Table, Visit};
 
 use super::error::{OpenError, guard};
+use super::layout::{Bytes, Definition, HOST, Layout};
 use super::open::{IN_USE, MAGIC};
-use super::{Definition, HOST, definition, walk};
+use super::table::TableReader;
 
-type ReadTable = redb::ReadOnlyTable<&'static [u8], &'static [u8]>;
+type ReadTable = TableReader<redb::ReadOnlyTable<Bytes, Bytes>>;
 
 /// A read-only view of a damaged store. Tables that can be opened stay readable even if others are damaged.
 pub struct Remains {
@@ -45,17 +46,21 @@ impl Remains {
         let backend = AsClosed(Mutex::new(file));
         let database = guard(|| builder.open_read_only_with_backend(backend).map_err(redb::Error::from));
         let database = database.map_err(damaged)?;
-        let open = |table: Definition| {
-            guard(|| -> Result<_, redb::Error> { Ok(database.begin_read()?.open_table(table)?) })
+        let open = |table: Definition, is_packed| {
+            let opened =
+                guard(|| -> Result<_, redb::Error> { Ok(database.begin_read()?.open_table(table)?) });
+            opened.map(|opened| TableReader::new(opened, is_packed))
         };
-        let (tables, host) = (Table::ALL.map(definition).map(open).into(), open(HOST));
+        // Try each table in both layouts, because the table that shows the layout may be the damaged one.
+        let open_in = |layout: Layout, table| open(layout.definition(table), layout.packs(table));
+        let either = |table| open_in(Layout::Packed, table).or_else(|_| open_in(Layout::Plain, table));
+        let (tables, host) = (Table::ALL.map(either).into(), open(HOST, false));
         Ok(Self { tables, host, _database: database })
     }
 
     /// Returns a value of the host table, if it is readable.
     pub fn host(&self, key: &[u8]) -> Option<Vec<u8>> {
-        let table = self.host.as_ref().ok()?;
-        guard(|| table.get(key).map(|found| found.map(|value| value.value().to_vec()))).ok()?
+        self.host.as_ref().ok()?.get(key).ok()?
     }
 
     fn table(&self, table: Table) -> Result<&ReadTable, StoreError> {
@@ -71,20 +76,15 @@ impl fmt::Debug for Remains {
 
 impl Store for Remains {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        let table = self.table(table)?;
-        guard(|| table.get(key).map(|found| found.map(|value| value.value().to_vec())))
+        self.table(table)?.get(key)
     }
 
     fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let table = self.table(table)?;
-        let entries = guard(|| table.range::<&[u8]>(first..))?;
-        walk(entries, |last, key| last < key, visit)
+        self.table(table)?.scan(first, visit)
     }
 
     fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let table = self.table(table)?;
-        let entries = guard(|| table.range::<&[u8]>(..end))?;
-        walk(entries.rev(), |last, key| last > key, visit)
+        self.table(table)?.scan_back(end, visit)
     }
 }
 

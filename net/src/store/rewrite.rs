@@ -7,7 +7,8 @@ use redb::{ReadableDatabase, ReadableTable};
 use rejoin_core::history::moved_to;
 use rejoin_core::store::{Commit, Store, StoreError, Table};
 
-use super::{FreshStore, HOST, HostChange, OpenError, OpenOptions, RedbStore, io_error, lineage};
+use super::layout::HOST;
+use super::{FreshStore, HostChange, OpenError, OpenOptions, RedbStore, io_error, lineage};
 
 /// Bytes that one transaction copies.
 const BYTES: usize = 4 * 1024 * 1024;

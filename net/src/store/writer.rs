@@ -1,7 +1,7 @@
 //! Writes one transaction at a time, and recovers when one fails.
 //!
 //! After a failed write, redb must be reopened, and the writer does that at once. Every transaction increments
-//! [`COUNT`](super::COUNT), so the reopened file shows whether the failed one was stored. That can happen if only its
+//! [`COUNT`](super::layout::COUNT), so the reopened file shows whether the failed one was stored. That can happen if only its
 //! last write failed, and the commit then counts as successful. If reopening fails too, the next commit retries. A
 //! store therefore recovers automatically when its disk has room again.
 //!
@@ -16,7 +16,9 @@ use rejoin_core::store::{Commit, Merged, StoreError};
 use super::buffered_backend::Disk;
 use super::error::{OpenError, closed};
 use super::handle::{Handle, HostChange, Tables};
-use super::{HOST, OpenOptions, open};
+use super::layout::{HOST, Layout};
+use super::upgrade::upgrade;
+use super::{OpenOptions, open};
 
 /// Makes commits durable.
 ///
@@ -73,7 +75,7 @@ struct Current {
     /// until it is.
     unshown: bool,
     /// Pins the pages of the snapshot that is read through an older handle.
-    pin: Tables,
+    pin: Option<Tables>,
     /// The failed handles whose pages are pinned.
     retired: Vec<Weak<Handle>>,
 }
@@ -87,12 +89,23 @@ enum State {
 }
 
 impl Shared {
-    pub(super) fn open(disk: Arc<Disk>, options: &OpenOptions, place: &str) -> Result<Arc<Self>, OpenError> {
-        let opening = open::look(&disk, options, place)?;
+    /// Opens a file. With `may_upgrade`, a file in the plain layout is converted first.
+    pub(super) fn open(
+        disk: Arc<Disk>,
+        options: &OpenOptions,
+        place: &str,
+        may_upgrade: bool,
+    ) -> Result<Arc<Self>, OpenError> {
+        let mut opening = open::look(&disk, options, place)?;
         let (count, was_closed) = (opening.count(), opening.was_closed());
-        let handle = opening.finish(place)?;
-        let current =
-            Current { state: State::Ready(handle), unshown: false, pin: Vec::new(), retired: Vec::new() };
+        // A file that was not closed may be damaged. It keeps its layout until the engine has checked it.
+        if may_upgrade && was_closed && opening.layout() == Layout::Plain {
+            drop(opening);
+            upgrade(&disk, options, place)?;
+            opening = open::look(&disk, options, place)?;
+        }
+        let handle = Arc::new(opening.finish(place)?);
+        let current = Current { state: State::Ready(handle), unshown: false, pin: None, retired: Vec::new() };
         let (current, turn) = (Mutex::new(current), Mutex::new(count));
         let (options, place) = (options.clone(), place.to_owned());
         Ok(Arc::new(Self { disk, options, place, was_closed, current, turn }))
@@ -127,7 +140,7 @@ impl Shared {
         let retired: Vec<_> = current.retired.drain(..).filter_map(|handle| handle.upgrade()).collect();
         // Clones of older snapshots may still use them, and would read pages that the next transactions overwrite.
         retired.iter().for_each(|handle| handle.give_up());
-        current.pin.clear();
+        current.pin = None;
         drop(current);
         // Dropping the last reference closes a database, which is slow. Do it outside the lock.
         drop(retired);
@@ -202,10 +215,10 @@ impl Shared {
         }
         // Pin before any write: if this handle fails now, closing it must not overwrite pages that are being read.
         let pin = opening.tables()?;
-        let handle = opening.finish(&self.place)?;
+        let handle = Arc::new(opening.finish(&self.place)?);
         let mut current = lock(&self.current);
         current.state = State::Ready(handle);
-        current.pin = pin;
+        current.pin = Some(pin);
         current.unshown = found != count;
         Ok(current.unshown)
     }

@@ -23,7 +23,7 @@ pub(crate) fn open(disk: &TestDisk) -> (RedbStore, Writer) {
 fn is_send<T: Send>(_: &T) {}
 
 /// Up to `limit` entries of a scan in one direction.
-fn scanned(store: &impl Store, table: Table, key: &[u8], back: bool, limit: usize) -> Entries {
+pub(crate) fn scanned(store: &impl Store, table: Table, key: &[u8], back: bool, limit: usize) -> Entries {
     let mut found = Vec::new();
     let mut visit = |key: &[u8], value: &[u8]| {
         found.push((key.to_vec(), value.to_vec()));
@@ -100,7 +100,8 @@ fn a_commit_is_invisible_until_it_is_shown() {
 fn counting_reads_no_entries() {
     let disk = TestDisk::new(Vec::new());
     let (store, writer) = open(&disk);
-    let entries = (0..5000_u16).map(|n| (Table::Stage, n.to_be_bytes().to_vec(), Some(vec![7; 300])));
+    let entries =
+        (0..5000_u16).map(|n| (Table::Stage, n.to_be_bytes().to_vec(), Some(n.to_le_bytes().repeat(150))));
     writer.commit(&Commit::new(1, entries.collect())).unwrap();
     drop((store, writer));
     let options = OpenOptions { cache_bytes: 1 << 20, verify_bytes: 0 };

@@ -20,7 +20,7 @@ use crate::script::{Random, commits, contents, models};
 const SECTOR_BYTES: usize = 512;
 
 /// The initial contents of a disk and the operations on it.
-struct Record {
+pub(crate) struct Record {
     events: Vec<Event>,
     /// (number of events, disk) at the start and at each sync.
     synced: Vec<(usize, Pages)>,
@@ -29,7 +29,7 @@ struct Record {
 }
 
 impl Record {
-    fn new(before: Pages, events: Vec<Event>, range: (usize, usize)) -> Self {
+    pub(crate) fn new(before: Pages, events: Vec<Event>, range: (usize, usize)) -> Self {
         let mut disk = before.clone();
         let mut synced = vec![(0, before)];
         for (at, event) in events.iter().enumerate() {
@@ -44,7 +44,7 @@ impl Record {
     }
 
     /// Returns the disk after a power cut before event `cut`, and the range of commits that it may hold.
-    fn cut(&self, cut: usize, random: &mut Random) -> (Pages, (usize, usize)) {
+    pub(crate) fn cut(&self, cut: usize, random: &mut Random) -> (Pages, (usize, usize)) {
         let synced = self.synced.partition_point(|(at, _)| *at <= cut) - 1;
         let (from, mut disk) = self.synced[synced].clone();
         // The share of unsynced sectors that is kept, in tenths. 0 keeps or drops each write as a whole.
@@ -104,7 +104,11 @@ fn recorded(models: &[MemoryStore], seed: u64, syncs_lie: bool) -> Record {
 }
 
 /// Opens an image and checks its contents. Returns the disk operations of that opening.
-fn survives(image: Pages, range: (usize, usize), models: &[MemoryStore]) -> Result<Record, String> {
+pub(crate) fn survives(
+    image: Pages,
+    range: (usize, usize),
+    models: &[MemoryStore],
+) -> Result<Record, String> {
     let disk = TestDisk::of(image.clone());
     let (store, writer) = RedbStore::open_with_backend(disk.clone(), &OpenOptions::default())
         .map_err(|error| error.to_string())?;

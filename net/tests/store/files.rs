@@ -6,12 +6,12 @@ use std::path::Path;
 use redb::TableDefinition;
 use rejoin_core::codec;
 use rejoin_core::store::Table;
-use rejoin_net::store::{DirLock, FORMAT, FreshStore, LockError, OpenError, OpenOptions, RedbStore, lineage};
+use rejoin_net::store::{
+    DirLock, FILE_FORMAT, FORMAT, FreshStore, LockError, OpenError, OpenOptions, RedbStore, lineage,
+};
 use tempfile::TempDir;
 
 use crate::script::{commits, contents, models};
-
-const META: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("meta");
 
 fn open(path: &Path) -> Result<RedbStore, OpenError> {
     RedbStore::open(path, &OpenOptions::default()).map(|(store, _)| store)
@@ -116,22 +116,21 @@ fn the_database_of_another_program_is_not_touched() {
 
 #[test]
 fn a_newer_store_is_not_touched() {
-    let (directory, path) = store(5);
-    let database = redb::Database::open(&path).unwrap();
-    let transaction = database.begin_write().unwrap();
-    let format = codec::encode(&(FORMAT + 1));
-    transaction.open_table(META).unwrap().insert(b"format".as_slice(), format.as_slice()).unwrap();
-    transaction.commit().unwrap();
-    // Copy the file in its unclean state, which redb would repair on opening.
-    let unclean = directory.path().join("unclean");
-    fs::copy(&path, &unclean).unwrap();
-    drop(database);
-    for path in [path, unclean] {
-        let error = refused(&path);
-        assert!(
-            matches!(error, OpenError::Newer { found, known: FORMAT, .. } if found == FORMAT + 1),
-            "{error}"
-        );
+    for (table, newest) in [("meta", FILE_FORMAT), ("engine", FORMAT)] {
+        let (directory, path) = store(5);
+        let database = redb::Database::open(&path).unwrap();
+        let transaction = database.begin_write().unwrap();
+        let (table, format) = (TableDefinition::<&[u8], &[u8]>::new(table), codec::encode(&(newest + 1)));
+        transaction.open_table(table).unwrap().insert(b"format".as_slice(), format.as_slice()).unwrap();
+        transaction.commit().unwrap();
+        // Copy the file in its unclean state, which redb would repair on opening.
+        let unclean = directory.path().join("unclean");
+        fs::copy(&path, &unclean).unwrap();
+        drop(database);
+        for path in [path, unclean] {
+            let place = path.display().to_string();
+            assert_eq!(refused(&path), OpenError::Newer { place, found: newest + 1, known: newest });
+        }
     }
 }
 
@@ -153,7 +152,7 @@ fn a_missing_table_is_damage() {
     let (_directory, path) = store(5);
     let database = redb::Database::open(&path).unwrap();
     let transaction = database.begin_write().unwrap();
-    transaction.delete_table(TableDefinition::<&[u8], &[u8]>::new("dots")).unwrap();
+    transaction.delete_table(TableDefinition::<&[u8], &[u8]>::new("packed_dots")).unwrap();
     transaction.commit().unwrap();
     drop(database);
     let error = refused(&path);

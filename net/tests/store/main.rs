@@ -7,4 +7,6 @@ mod damage;
 mod disk;
 mod faults;
 mod files;
+mod packs;
 mod script;
+mod upgrade;
