@@ -191,12 +191,20 @@ impl RedbStore {
     ///
     /// Without this call, the file stays open until the store and all writers are dropped. After an error, the next
     /// opening repairs the file, and no commit is lost.
+    ///
+    /// A file that has grown much is compacted first, because redb doubles its length when it needs room.
     pub fn close(self) -> Result<(), StoreError> {
         let Self { tables, handle, shared } = self;
         drop(tables);
         let ready = shared.close();
         drop(handle);
-        let closed = ready.map_or(Ok(()), |ready| ready.close());
+        let closed = ready.map_or(Ok(()), |ready| {
+            if shared.has_grown() {
+                // A live clone prevents this. After a disk error, closing fails too.
+                let _ = ready.compact();
+            }
+            ready.close()
+        });
         shared.disk.close();
         closed
     }

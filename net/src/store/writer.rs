@@ -8,6 +8,7 @@
 //! The current snapshot keeps its old database, and the new database pins that snapshot's pages until the next `show`.
 //! After that, clones of the old snapshot return errors.
 
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use redb::ReadableDatabase;
@@ -19,6 +20,10 @@ use super::handle::{Handle, HostChange, Tables};
 use super::layout::{HOST, Layout};
 use super::upgrade::upgrade;
 use super::{OpenOptions, open};
+
+/// Closing compacts a file of such a length, if the length has doubled since the opening. A shorter file gains little.
+/// A longer one would delay the closing by several seconds.
+const COMPACTED_BYTES: RangeInclusive<u64> = 16 << 20..=512 << 20;
 
 /// Makes commits durable.
 ///
@@ -63,6 +68,8 @@ pub(super) struct Shared {
     place: String,
     /// Whether the file had been closed cleanly before the first opening.
     pub(super) was_closed: bool,
+    /// The length of the file after that opening.
+    opened_bytes: u64,
     /// Locked only briefly.
     current: Mutex<Current>,
     /// The number of durable transactions. Locked for the duration of a transaction.
@@ -108,7 +115,15 @@ impl Shared {
         let current = Current { state: State::Ready(handle), unshown: false, pin: None, retired: Vec::new() };
         let (current, turn) = (Mutex::new(current), Mutex::new(count));
         let (options, place) = (options.clone(), place.to_owned());
-        Ok(Arc::new(Self { disk, options, place, was_closed, current, turn }))
+        let opened_bytes = disk.len().unwrap_or(u64::MAX);
+        Ok(Arc::new(Self { disk, options, place, was_closed, opened_bytes, current, turn }))
+    }
+
+    /// Returns whether the file has grown enough to be compacted. The opening must have verified it, because moved pages
+    /// get new checksums.
+    pub(super) fn has_grown(&self) -> bool {
+        let has_doubled = |bytes| COMPACTED_BYTES.contains(&bytes) && bytes / 2 >= self.opened_bytes;
+        self.opened_bytes <= self.options.verify_bytes && self.disk.len().is_ok_and(has_doubled)
     }
 
     /// The database that new reads and transactions go to.

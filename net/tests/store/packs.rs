@@ -115,3 +115,20 @@ fn packs_fill_their_pages() {
     let scattered = bytes_an_entry((0..20_000).map(|number| number * 7919 % 20_000));
     assert!(ascending <= 30 && scattered <= 50, "{ascending} and {scattered} bytes an entry");
 }
+
+#[test]
+fn closing_gives_back_the_room_of_a_large_stage() {
+    let disk = TestDisk::new(Vec::new());
+    let (mut store, writer) = open(&disk);
+    let staged = |value: Option<Vec<u8>>| (0..20_u8).map(move |n| (Table::Stage, vec![n], value.clone()));
+    let rows = (0..200_u8).map(|n| (Table::Rows, vec![n], Some(vec![n; 9000])));
+    for changes in [staged(Some(vec![7; 1_000_000])).collect(), rows.chain(staged(None)).collect()] {
+        writer.commit(&Commit::new(0, changes)).unwrap();
+    }
+    store.show().unwrap();
+    let before = contents(&store).unwrap();
+    store.close().unwrap();
+    assert!(disk.state().pages.len() < 6_000_000);
+    let (store, _) = open(&disk);
+    assert!(store.was_closed() && contents(&store).unwrap() == before);
+}
