@@ -30,6 +30,14 @@ struct Strings {
 }
 
 impl Strings {
+    /// Counts the next bytes that continue a string and need no step.
+    fn plain_bytes(&self, bytes: &[u8]) -> usize {
+        if !self.is_inside || self.is_escaped {
+            return 0;
+        }
+        bytes.iter().position(|byte| matches!(byte, b'"' | b'\\' | b'\n' | b'\r')).unwrap_or(bytes.len())
+    }
+
     const fn step(&mut self, byte: u8) {
         self.is_inside ^= byte == b'"' && !self.is_escaped;
         self.is_escaped = self.is_inside && byte == b'\\' && !self.is_escaped;
@@ -81,6 +89,11 @@ impl<'a> Json<'a> {
             let (bytes, mut taken) = (self.input.fill_buf()?, 0);
             is_whole = bytes.is_empty();
             while !is_whole && let Some(&byte) = bytes.get(taken) {
+                let plain = strings.plain_bytes(&bytes[taken..]);
+                if plain > 0 && !is_word {
+                    taken += plain;
+                    continue;
+                }
                 // A string that lacks its last quote must not swallow the next lines.
                 is_whole = if is_word {
                     b",]} \t\r\n".contains(&byte)
@@ -158,7 +171,7 @@ impl Raw {
         let (mut strings, mut at) = (Strings::default(), 0);
         while let Some(&byte) = self.text.get(at) {
             strings.step(byte);
-            let mut length = 1;
+            let mut length = 1 + strings.plain_bytes(&self.text[at + 1..]);
             if !strings.is_inside && (byte == b'-' || byte.is_ascii_digit()) {
                 length = self.text[at..]
                     .iter()
@@ -192,6 +205,29 @@ impl Raw {
         match self.place.line {
             line if line == place.line => place.mistake(why),
             line => place.mistake(format!("{why}, in the value that starts on line {line}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::BufReader;
+
+    use super::*;
+
+    #[test]
+    fn a_string_ends_at_its_quote_wherever_the_buffer_ends() {
+        let texts = [r#""a \" 1e999 \\""#, r#"{"]":["}\\\"",""]}"#, "12"];
+        let input = texts.join(" ");
+        for capacity in 1..=input.len() {
+            let mut json = Json::new(BufReader::with_capacity(capacity, input.as_bytes()), Place::START);
+            for text in texts {
+                let raw = json.value().unwrap();
+                assert!(
+                    raw.text == text.as_bytes() && raw.parse::<IgnoredAny>().is_ok(),
+                    "{text}, {capacity}"
+                );
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::collections::binary_heap::PeekMut;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
 use std::ops::Range;
@@ -23,31 +24,46 @@ pub(super) struct Record {
 pub(super) struct Spool {
     file: File,
     runs: Vec<Range<u64>>,
-    unsorted: Vec<Record>,
-    bytes: usize,
+    /// The records of the next run, as they are written. One buffer avoids two small allocations for each.
+    bytes: Vec<u8>,
+    unsorted: Vec<Unsorted>,
+}
+
+/// What a record is sorted by, and where it lies in the buffer.
+struct Unsorted {
+    object: usize,
+    key: Range<usize>,
+    place: Place,
+    record: Range<usize>,
 }
 
 impl Spool {
     pub(super) fn new() -> io::Result<Self> {
-        Ok(Self { file: tempfile::tempfile()?, runs: Vec::new(), unsorted: Vec::new(), bytes: 0 })
+        Ok(Self { file: tempfile::tempfile()?, runs: Vec::new(), bytes: Vec::new(), unsorted: Vec::new() })
     }
 
-    pub(super) fn push(&mut self, record: Record) -> io::Result<()> {
-        self.bytes += size_of::<Record>() + record.key.len() + record.row.len();
-        self.unsorted.push(record);
-        if self.bytes > RUN_BYTES { self.end_run() } else { Ok(()) }
+    pub(super) fn push(&mut self, Record { object, key, place, row }: Record) -> io::Result<()> {
+        let start = self.bytes.len();
+        let head = [object as u64, place.line, place.column, key.len() as u64, row.len() as u64];
+        for part in [head.map(u64::to_le_bytes).as_flattened(), &key, &row] {
+            self.bytes.extend_from_slice(part);
+        }
+        let (key_start, end) = (start + size_of_val(&head), self.bytes.len());
+        self.unsorted.push(Unsorted {
+            object,
+            key: key_start..key_start + key.len(),
+            place,
+            record: start..end,
+        });
+        if end + size_of_val(&self.unsorted[..]) > RUN_BYTES { self.end_run() } else { Ok(()) }
     }
 
     fn end_run(&mut self) -> io::Result<()> {
-        self.unsorted.sort_unstable();
+        let (bytes, mut records) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.unsorted));
+        records.sort_unstable_by_key(|record| (record.object, &bytes[record.key.clone()], record.place));
         let (start, mut out) = (self.file.stream_position()?, BufWriter::new(&self.file));
-        for Record { object, key, place, row } in std::mem::take(&mut self.unsorted) {
-            let head = [object as u64, place.line, place.column, key.len() as u64, row.len() as u64]
-                .map(u64::to_le_bytes);
-            [head.as_flattened(), &key, &row].into_iter().try_for_each(|bytes| out.write_all(bytes))?;
-        }
+        records.into_iter().try_for_each(|unsorted| out.write_all(&bytes[unsorted.record]))?;
         self.runs.push(start..out.stream_position()?);
-        self.bytes = 0;
         Ok(())
     }
 
@@ -56,7 +72,9 @@ impl Spool {
         self.end_run()?;
         let runs = self.runs.iter().map(|run| BufReader::new(Run(&self.file, run.clone()))).collect();
         let mut sorted = Sorted { runs, heads: BinaryHeap::new() };
-        (0..self.runs.len()).try_for_each(|run| sorted.advance(run))?;
+        for (run, input) in sorted.runs.iter_mut().enumerate() {
+            sorted.heads.extend(read_record(input)?.map(|record| Reverse((record, run))));
+        }
         Ok(sorted)
     }
 }
@@ -78,32 +96,34 @@ pub(super) struct Sorted<'a> {
 impl Sorted<'_> {
     /// The next record, and the place of a later one with the same key.
     pub(super) fn next(&mut self) -> io::Result<Option<(Record, Option<Place>)>> {
-        let Some(Reverse((record, run))) = self.heads.pop() else { return Ok(None) };
-        self.advance(run)?;
+        let record = {
+            let Some(mut first) = self.heads.peek_mut() else { return Ok(None) };
+            match read_record(&mut self.runs[first.0.1])? {
+                Some(next) => std::mem::replace(&mut first.0.0, next),
+                None => PeekMut::pop(first).0.0,
+            }
+        };
         let next = self.heads.peek().map(|Reverse((next, _))| next);
         let repeated = next
             .filter(|next| (next.object, &next.key) == (record.object, &record.key))
             .map(|next| next.place);
         Ok(Some((record, repeated)))
     }
+}
 
-    fn advance(&mut self, run: usize) -> io::Result<()> {
-        let input = &mut self.runs[run];
-        if input.fill_buf()?.is_empty() {
-            return Ok(());
-        }
-        let mut head = [[0; 8]; 5];
-        input.read_exact(head.as_flattened_mut())?;
-        let [object, line, column, key, row] = head.map(u64::from_le_bytes);
-        let [object, key, row] =
-            [object, key, row].map(|size| usize::try_from(size).expect("it was written from a usize"));
-        let mut record =
-            Record { object, key: vec![0; key], place: Place { line, column }, row: vec![0; row] };
-        input.read_exact(&mut record.key)?;
-        input.read_exact(&mut record.row)?;
-        self.heads.push(Reverse((record, run)));
-        Ok(())
+fn read_record(input: &mut impl BufRead) -> io::Result<Option<Record>> {
+    if input.fill_buf()?.is_empty() {
+        return Ok(None);
     }
+    let mut head = [[0; 8]; 5];
+    input.read_exact(head.as_flattened_mut())?;
+    let [object, line, column, key, row] = head.map(u64::from_le_bytes);
+    let [object, key, row] =
+        [object, key, row].map(|size| usize::try_from(size).expect("it was written from a usize"));
+    let mut record = Record { object, key: vec![0; key], place: Place { line, column }, row: vec![0; row] };
+    input.read_exact(&mut record.key)?;
+    input.read_exact(&mut record.row)?;
+    Ok(Some(record))
 }
 
 #[cfg(test)]
