@@ -21,7 +21,7 @@ fn map() -> LwwMapView {
     LwwMapView::at("m").expect("the path is sound")
 }
 
-fn put(host: &mut Host<Disk>, rows: &[Row]) {
+pub(crate) fn put(host: &mut Host<Disk>, rows: &[Row]) {
     let map = map();
     host.write(rows.len(), |tx| rows.iter().try_for_each(|row| map.put(tx, row.key.as_str(), text(row))));
 }

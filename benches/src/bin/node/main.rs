@@ -34,6 +34,7 @@ fn run(task: &Task) -> Option<Measures> {
             "bulk" => Some(file::bulk(task)),
             "W12" => Some(durable::rejoin(task).await),
             "W12-redb" => Some(durable::redb(task)),
+            "W12-layout" => Some(durable::redb_in_layout(task)),
             "W13" => Some(live::on_disk(task).await),
             "W13-memory" => Some(live::in_memory(task).await),
             "W13-libp2p" => Some(stream::ping_pong(task).await),

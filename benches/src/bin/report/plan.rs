@@ -453,7 +453,8 @@ fn bulk() -> Section {
             metrics: vec![
                 metric("peak heap", "peak heap MiB, both", Less, Figure(256.0)),
                 metric("bytes", "bytes per row", Less, Goal::None),
-                metric("rows/s", "rows/s", More, Goal::None),
+                metric("rows/s", "rows/s", More, Figure(250_000.0))
+                    .why("the figure adds the CPU time of both engines, of deflate and of both stores"),
             ],
         }],
     }
@@ -475,7 +476,7 @@ fn keep() -> Section {
                 metric("saved", "saved B per row", Less, Figure(30.0)).why(SAVED_WHY),
                 metric("file", "file B per row", Less, Goal::None).of(FILE),
                 metric("save ms", "save ms", Less, Goal::None),
-                metric("load ms", "load and first get ms", Less, Times(0.1, "yrs")).of(FILE).why(
+                metric("load ms", "load and first get ms", Less, Figure(5.0)).of(FILE).why(
                     "opening reads a file of up to 256 MiB completely to verify its checksums; larger files open at once",
                 ),
                 metric("heap after opening", "heap B per row, just opened", Less, Goal::None).of(FILE),
@@ -511,14 +512,15 @@ fn durable() -> Section {
         id: "W12",
         title: "Durable writes",
         about: "64 tasks repeatedly write a row and wait until it is on disk. Waiting writes share one commit. redb writes \
-                only the keys and values, in groups of 64, with the same two-phase commit. Times are wall-clock.",
+                only the keys and values, in groups of 64, with the same two-phase commit. `redb, same layout` writes \
+                the entries that rejoin's store writes for these groups, computed in advance. Times are wall-clock.",
         cases: vec![Case {
             label: "group commit",
             setting: Setting { workload: "W12", rows: 20_000, batch: 64, replicas: 64, ..BASE },
-            contenders: vec![node(OURS, ""), node(CLOSED, "-closed"), node("redb", "-redb")],
+            contenders: vec![node(OURS, ""), node(CLOSED, "-closed"), node("redb", "-redb"), node("redb, same layout", "-layout")],
             metrics: vec![
-                metric("writes/s", "writes/s", More, Times(0.5, "redb"))
-                    .why("rejoin writes four entries for a row (row, dot, log, head), and redb writes one"),
+                metric("writes/s", "writes/s", More, Times(0.8, "redb, same layout"))
+                    .why("the disk is idle while the 64 tasks wake and write, and while the engine signs and the store packs their rows"),
                 metric("group", "rows in a commit", More, Goal::None),
             ],
         }],
