@@ -113,11 +113,13 @@ impl Storage {
         }
     }
 
-    /// Closes the file, also for its writers.
-    pub(super) fn close(self) -> Result<(), StoreError> {
+    /// Closes the file, also for its writers. That happens on another thread, because it may compact the file.
+    pub(super) async fn close(self) -> Result<(), StoreError> {
         match self {
             #[cfg(not(target_family = "wasm"))]
-            Self::Disk(store) => store.close(),
+            Self::Disk(store) => tokio::task::spawn_blocking(move || store.close())
+                .await
+                .unwrap_or_else(|error| Err(StoreError::Io(error.to_string()))),
             Self::Memory(_) => Ok(()),
         }
     }

@@ -183,14 +183,15 @@ impl Driver {
         if let Some(network) = out.streams.network.as_ref().filter(|_| out.gossip.sent > sent) {
             network.linger();
         }
-        let mut state = out.shared.state();
-        let is_suspect = state.suspect || matches!(state.broken, Some(StoreError::Damaged(_)));
-        let store = state.end().map(Engine::into_store);
-        drop(state);
+        let (is_suspect, store) = {
+            let mut state = out.shared.state();
+            let is_suspect = state.suspect || matches!(state.broken, Some(StoreError::Damaged(_)));
+            (is_suspect, state.end().map(Engine::into_store))
+        };
         match store {
             Some(store) if is_suspect => store.leave_open(),
             Some(store) => {
-                if let Err(error) = store.close() {
+                if let Err(error) = store.close().await {
                     warn!(%error, "the store was not closed cleanly; the next opening repairs it");
                 }
             }
