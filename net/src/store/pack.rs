@@ -190,7 +190,9 @@ mod tests {
 
     use super::*;
 
-    fn unpacked(last: &[u8], bytes: &[u8]) -> Result<Vec<(Vec<u8>, Vec<u8>)>, StoreError> {
+    type Entries = Vec<(Vec<u8>, Vec<u8>)>;
+
+    fn unpacked(last: &[u8], bytes: &[u8]) -> Result<Entries, StoreError> {
         let (mut entry, mut entries) = (Unpacker::default(), Vec::new());
         while entry.advance(last, bytes)? {
             entries.push((entry.key.clone(), entry.value.clone()));
