@@ -3,11 +3,14 @@
 //! This module checks the data directory, which works even if no node can be opened. The node checks the rest.
 //! The output is meant for bug reports. It hides the home folder, and shortens space ids because they give access like a ticket.
 
+#[cfg(unix)]
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::ExitCode;
 
+#[cfg(unix)]
 use indicatif::HumanBytes;
+#[cfg(unix)]
 use rustix::fs::{Access, access, statvfs};
 use serde::Deserialize;
 
@@ -18,6 +21,7 @@ use crate::request::Request;
 use crate::{dispatch, socket};
 
 /// Less free space than this is reported as a problem.
+#[cfg(unix)]
 const LEAST_FREE: u64 = 256 * 1024 * 1024;
 
 /// The node's part of the report.
@@ -31,13 +35,14 @@ struct NodeReport {
 pub(crate) async fn run(data: &Path, request: &Request, show: &mut Show<'_>) -> Result<ExitCode, Failure> {
     let mut checks = vec![folder(data)];
     if data.is_dir() {
+        #[cfg(unix)]
         checks.extend([disk(data), key(data)].into_iter().flatten());
         checks.extend(node(data, request).await);
     }
     let version =
         format!("{} on {} {}", env!("CARGO_PKG_VERSION"), std::env::consts::OS, std::env::consts::ARCH);
     checks.insert(0, Check::fine("version", version));
-    let home = std::env::var("HOME").unwrap_or_default();
+    let home = std::env::var(if cfg!(windows) { "USERPROFILE" } else { "HOME" }).unwrap_or_default();
     for check in &mut checks {
         check.check = redact(&check.check, &home);
         check.found = redact(&check.found, &home);
@@ -58,16 +63,20 @@ fn folder(data: &Path) -> Check {
     if !data.is_dir() {
         return Check::wrong(what, format!("{place} is not a folder"), "choose another with --data DIR");
     }
-    match access(data, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK) {
+    #[cfg(unix)]
+    let (access, fix) = (
+        access(data, Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK),
+        "run `chmod u+rwx` on it, as its owner",
+    );
+    #[cfg(windows)]
+    let (access, fix) = (tempfile::tempfile_in(data).map(drop), "give your account full control of it");
+    match access {
         Ok(()) => Check::fine(what, place),
-        Err(error) => Check::wrong(
-            what,
-            format!("{place} cannot be written: {error}"),
-            "run `chmod u+rwx` on it, as its owner",
-        ),
+        Err(error) => Check::wrong(what, format!("{place} cannot be written: {error}"), fix),
     }
 }
 
+#[cfg(unix)]
 fn disk(data: &Path) -> Option<Check> {
     let facts = statvfs(data).ok()?;
     let free = facts.f_bavail.saturating_mul(facts.f_frsize);
@@ -78,6 +87,7 @@ fn disk(data: &Path) -> Option<Check> {
     })
 }
 
+#[cfg(unix)]
 fn key(data: &Path) -> Option<Check> {
     let mode = std::fs::metadata(data.join("device.key")).ok()?.permissions().mode();
     Some(match mode & 0o077 {

@@ -9,8 +9,8 @@ use rejoin::core::engine::Event;
 use rejoin::net::network::{Capacity, Network};
 use rejoin::net::swarm::Certificate;
 use rejoin::{Builder, Incident, Multiaddr, Node, Quarantined, Space, What};
+use rejoin_demo::StopSignals;
 use serde_json::{Value, json};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::Notify;
 
 use crate::arguments::{self, Serve};
@@ -38,7 +38,7 @@ pub(crate) enum Reader {
 /// Runs until SIGINT or SIGTERM.
 pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<(), Failure> {
     let builder = arguments::tuned(builder(data, options)?)?;
-    let mut signals = Signals::listen()?;
+    let mut signals = signals()?;
     let endpoint = match options.metrics {
         Some(address) => Some(Endpoint::open(address).await?),
         None => None,
@@ -46,14 +46,14 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
     let metrics = endpoint.as_ref().map(Endpoint::address);
     let node = tokio::select! {
         biased;
-        () = signals.come() => return Ok(()),
+        _ = signals.received() => return Ok(()),
         node = open(data, &builder) => node?,
     };
     observe::name(&node);
     for (space, why) in node.unusable() {
         talk(&format!("the space {space} cannot be used: {why}"));
     }
-    let socket = Socket::open(data)?;
+    let mut socket = Socket::open(data)?;
     if reader == Reader::Person {
         print(&greeting(&node.spaces().iter().map(Space::name).collect::<Vec<_>>()));
     }
@@ -64,7 +64,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         () = tell_incidents(&node, &listens, reader) => {}
         () = tell_full(&node, reader) => {}
         () = socket.serve(&node) => {}
-        () = signals.come() => {}
+        _ = signals.received() => {}
     }
     drop(socket);
     node.close().await?;
@@ -129,35 +129,17 @@ pub(crate) async fn beside(
     node: &Node,
     work: impl Future<Output = Result<(), Failure>>,
 ) -> Result<(), Failure> {
-    let mut signals = Signals::listen()?;
-    let socket = Socket::open(data)?;
+    let mut signals = signals()?;
+    let mut socket = Socket::open(data)?;
     tokio::select! {
         outcome = work => outcome,
         () = socket.serve(node) => Ok(()),
-        () = signals.come() => Ok(()),
+        _ = signals.received() => Ok(()),
     }
 }
 
-/// The signals that stop a node.
-struct Signals {
-    interrupted: Signal,
-    terminated: Signal,
-}
-
-impl Signals {
-    fn listen() -> Result<Self, Failure> {
-        let cannot = |error: std::io::Error| Failure::other(format!("cannot wait for signals: {error}"));
-        let interrupted = signal(SignalKind::interrupt()).map_err(cannot)?;
-        let terminated = signal(SignalKind::terminate()).map_err(cannot)?;
-        Ok(Self { interrupted, terminated })
-    }
-
-    async fn come(&mut self) {
-        tokio::select! {
-            _ = self.interrupted.recv() => {}
-            _ = self.terminated.recv() => {}
-        }
-    }
+fn signals() -> Result<StopSignals, Failure> {
+    StopSignals::listen().map_err(|error| Failure::other(format!("cannot wait for signals: {error}")))
 }
 
 impl Reader {

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
 use serde_json::{Value, json};
-use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::UnixStream;
-use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
+#[cfg(unix)]
+use tokio::net::UnixStream as Stream;
+#[cfg(windows)]
+use tokio::net::windows::named_pipe::{ClientOptions, NamedPipeClient as Stream};
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long a running node may take to answer.
@@ -16,10 +18,18 @@ const ANSWER_TIME: Duration = Duration::from_secs(30);
 /// How long a node that was started may take to open its socket.
 const OPEN_TIME: Duration = Duration::from_secs(15);
 
+async fn open(socket: &Path) -> std::io::Result<Stream> {
+    #[cfg(unix)]
+    return Stream::connect(socket).await;
+    // The file holds the name of a pipe.
+    #[cfg(windows)]
+    return ClientOptions::new().open(tokio::fs::read_to_string(socket).await?);
+}
+
 /// A connection to a node.
 pub(crate) struct Control {
-    from_node: BufReader<OwnedReadHalf>,
-    to_node: OwnedWriteHalf,
+    from_node: BufReader<ReadHalf<Stream>>,
+    to_node: WriteHalf<Stream>,
 }
 
 /// The reason why a command failed.
@@ -44,9 +54,9 @@ impl Control {
         let place = data.join("rejoin.sock");
         let end = Instant::now() + OPEN_TIME;
         loop {
-            match UnixStream::connect(&place).await {
+            match open(&place).await {
                 Ok(stream) => {
-                    let (from_node, to_node) = stream.into_split();
+                    let (from_node, to_node) = tokio::io::split(stream);
                     return Ok(Self { from_node: BufReader::new(from_node), to_node });
                 }
                 Err(_) if Instant::now() < end => sleep(Duration::from_millis(50)).await,

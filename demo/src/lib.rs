@@ -16,6 +16,7 @@
 //! | `journal` | the journal of each side |
 //! | `stage`, `acts` | the topology, and the phases |
 //! | `check`, `verdict` | the checker, and its report |
+//! | `signals` | the signals that stop it |
 //! | `board` | the table on the terminal |
 
 mod acts;
@@ -30,6 +31,7 @@ mod hands;
 mod journal;
 mod node;
 mod options;
+mod signals;
 mod stage;
 mod verdict;
 mod workload;
@@ -40,10 +42,10 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use serde_json::{Value, json};
-use tokio::signal::unix::{SignalKind, signal};
 
 use board::Board;
 pub use options::{Options, Plant};
+pub use signals::StopSignals;
 use stage::{NAMES, Stage};
 
 /// Minimum number of rows for the demo.
@@ -53,14 +55,12 @@ const FEWEST_ROWS: usize = 60;
 pub async fn run(options: Options) -> Result<ExitCode> {
     let folder = tempfile::Builder::new().prefix("rejoin-demo-").tempdir().context("no temporary folder")?;
     let board = Arc::new(Board::new(options.json, &NAMES));
-    let mut interrupted = signal(SignalKind::interrupt()).context("cannot wait for signals")?;
-    let mut terminated = signal(SignalKind::terminate()).context("cannot wait for signals")?;
+    let mut signals = StopSignals::listen().context("cannot wait for signals")?;
     let outcome = tokio::select! {
         outcome = play(&options, folder.path(), &board) => outcome,
         never = board.keep_drawing() => never,
         // Leaving the `select!` drops the nodes, which kills their processes.
-        _ = interrupted.recv() => Err(anyhow!("interrupted")),
-        _ = terminated.recv() => Err(anyhow!("terminated")),
+        word = signals.received() => Err(anyhow!(word)),
     };
     if options.keep {
         let kept = folder.keep();

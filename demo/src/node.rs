@@ -16,6 +16,7 @@ use tokio::time::timeout;
 /// Timeouts for starting a node, running a command and stopping a node.
 const START_TIME: Duration = Duration::from_secs(20);
 const COMMAND_TIME: Duration = Duration::from_secs(20);
+#[cfg(unix)]
 const STOP_TIME: Duration = Duration::from_secs(15);
 /// Number of standard error lines that are kept for error messages.
 const TAIL: usize = 12;
@@ -112,7 +113,15 @@ impl Node {
         child.kill().await.with_context(|| format!("cannot kill node {}", self.name))
     }
 
+    /// Kills the node, because Windows cannot send Ctrl-C to a single child.
+    #[cfg(windows)]
+    pub(crate) async fn stop(&self) -> Result<()> {
+        let runs = self.child().is_some();
+        if runs { self.kill().await } else { Ok(()) }
+    }
+
     /// Sends SIGTERM. The node must exit with code 0.
+    #[cfg(unix)]
     pub(crate) async fn stop(&self) -> Result<()> {
         let Some(mut child) = self.child().take() else { return Ok(()) };
         let id = child.id().and_then(|id| rustix::process::Pid::from_raw(id.cast_signed()));

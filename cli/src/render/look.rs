@@ -5,6 +5,7 @@ use std::io::{IsTerminal, stdout};
 use anstream::AutoStream;
 use anstyle::{AnsiColor, Style};
 use clap::ColorChoice;
+use terminal_size::terminal_size_of;
 
 /// The width of a terminal that reports none.
 const COLUMNS: u16 = 80;
@@ -31,10 +32,7 @@ impl Look {
     /// Inspects standard output. A pipe gets colours only with `--color always`, because scripts read it.
     pub(crate) fn of_output(choice: ColorChoice) -> Self {
         let is_terminal = stdout().is_terminal();
-        let width = || match rustix::termios::tcgetwinsize(stdout()) {
-            Ok(size) if size.ws_col > 0 => size.ws_col,
-            _ => COLUMNS,
-        };
+        let width = || terminal_size_of(stdout()).map_or(COLUMNS, |(width, _)| width.0);
         let colour = match choice {
             ColorChoice::Always => true,
             ColorChoice::Never => false,

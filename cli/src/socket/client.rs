@@ -1,17 +1,15 @@
 //! The command's end of the socket.
 
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncSeekExt, AsyncWrite, BufReader};
-use tokio::net::UnixStream;
 use tokio::time::timeout;
 
-use super::path::{NAME, ShortPath};
 use super::protocol::{Line, Question, REQUEST_BYTES, write};
+use super::system::connect;
 use crate::answer::{Said, Show};
 use crate::arguments::Command;
 use crate::failure::Failure;
@@ -25,26 +23,14 @@ pub(crate) async fn answers(data: &Path) -> bool {
     connect(data).await.is_some()
 }
 
-/// Connects to the node of a data directory. The socket must belong to the directory's owner, because another user with
-/// write access could listen under its name.
-async fn connect(data: &Path) -> Option<UnixStream> {
-    let owner = |path: &Path| std::fs::metadata(path).map(|facts| facts.uid()).ok();
-    if owner(&data.join(NAME))? != owner(data)? {
-        return None;
-    }
-    let short = ShortPath::to(data).ok()?;
-    UnixStream::connect(short.socket()).await.ok()
-}
-
 /// Asks the node that runs on a data directory; `None` when none does.
 pub(crate) async fn ask(
     data: &Path,
     request: &Request,
     show: &mut Show<'_>,
 ) -> Result<Option<ExitCode>, Failure> {
-    let Some(stream) = connect(data).await else { return Ok(None) };
-    let process = stream.peer_cred().ok().and_then(|node| node.pid());
-    let (from_node, mut to_node) = stream.into_split();
+    let Some((stream, process)) = connect(data).await else { return Ok(None) };
+    let (from_node, mut to_node) = tokio::io::split(stream);
     let mut from_node = BufReader::new(from_node);
     let streams = timeout(PATIENCE, greet(&mut from_node, &mut to_node)).await;
     if streams.is_err() {

@@ -1,21 +1,19 @@
 //! The node's end of the socket.
 
-use std::fs::{File, Permissions};
+use std::fs::File;
 use std::io::{self, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rejoin::Node;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader};
-use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
-use tokio::net::{UnixListener, UnixStream};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, ReadHalf, WriteHalf};
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::task::{JoinSet, block_in_place};
 
-use super::path::{NAME, ShortPath};
+use super::NAME;
 use super::protocol::{Line, Question, REQUEST_BYTES, write};
+use super::system::{Accepted, Listener};
 use crate::answer::{Answer, Joiner, Part, Said};
 use crate::commands;
 use crate::failure::{Failure, talk};
@@ -25,17 +23,11 @@ use crate::request::Request;
 /// Lines that wait for a slow client. Beyond them the command waits too.
 const LINES: usize = 4;
 
-type FromClient = BufReader<OwnedReadHalf>;
-
-/// Whether a client runs as the same user as this process, or as root.
-fn may_ask(stream: &UnixStream) -> bool {
-    let own = rustix::process::geteuid().as_raw();
-    stream.peer_cred().is_ok_and(|asker| [own, 0].contains(&asker.uid()))
-}
+type FromClient = BufReader<ReadHalf<Accepted>>;
 
 /// The listening socket. Dropping it removes the file.
 pub(crate) struct Socket {
-    listener: UnixListener,
+    listener: Listener,
     place: PathBuf,
 }
 
@@ -48,19 +40,14 @@ impl Socket {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(cannot(error)),
             _ => {}
         }
-        let short = ShortPath::to(data).map_err(cannot)?;
-        let listener = UnixListener::bind(short.socket()).map_err(cannot)?;
-        // Until the mode is set, other users can connect. `may_ask` rejects them.
-        std::fs::set_permissions(&place, Permissions::from_mode(0o600)).map_err(cannot)?;
-        Ok(Self { listener, place })
+        Ok(Self { listener: Listener::open(data).map_err(cannot)?, place })
     }
 
     /// Answers clients until it is cancelled.
-    pub(crate) async fn serve(&self, node: &Node) {
+    pub(crate) async fn serve(&mut self, node: &Node) {
         loop {
             match self.listener.accept().await {
-                Ok((stream, _)) if !may_ask(&stream) => drop(stream),
-                Ok((stream, _)) => {
+                Ok(stream) => {
                     let node = node.clone();
                     tokio::spawn(async move { converse(&node, stream).await });
                 }
@@ -80,8 +67,8 @@ impl Drop for Socket {
     }
 }
 
-async fn converse(node: &Node, stream: UnixStream) -> io::Result<()> {
-    let (from_client, mut to_client) = stream.into_split();
+async fn converse(node: &Node, stream: Accepted) -> io::Result<()> {
+    let (from_client, mut to_client) = tokio::io::split(stream);
     let mut from_client = BufReader::new(from_client);
     while !from_client.fill_buf().await?.is_empty() {
         let (Question { args, input, stream, .. }, file) = match question(&mut from_client).await {
@@ -130,7 +117,7 @@ async fn relay(
     node: &Node,
     request: Request,
     stream: bool,
-    (from_client, to_client): (&mut FromClient, &mut OwnedWriteHalf),
+    (from_client, to_client): (&mut FromClient, &mut WriteHalf<Accepted>),
 ) -> io::Result<Line> {
     // A script gets the answer in the line of the exit code, and may close its side after the request.
     let mut out = Vec::new();

@@ -213,7 +213,7 @@ impl Task {
             let _ = answer.send(Ok(peer));
             return;
         }
-        let options = DialOpts::from(address.clone());
+        let options = dial_options(&address);
         let connection = options.connection_id();
         match self.swarm.dial(options) {
             Ok(()) => drop(self.dials.insert(connection, (address, answer))),
@@ -223,7 +223,7 @@ impl Task {
 
     fn dial_due(&mut self) {
         for address in self.dialer.take_due(|peer| self.connections.has(peer)) {
-            let options = DialOpts::from(address.clone());
+            let options = dial_options(&address);
             let connection = options.connection_id();
             match self.swarm.dial(options) {
                 Ok(()) => self.dialer.on_dialling(&address, connection),
@@ -424,4 +424,10 @@ fn in_words(error: &DialError) -> String {
         DialError::LocalPeerId { .. } => "that is this node itself".into(),
         other => other.to_string(),
     }
+}
+
+/// By default libp2p dials from the listening port. Windows sockets may refuse to bind that port again, as they do in Wine.
+fn dial_options(address: &Multiaddr) -> DialOpts {
+    let options = DialOpts::unknown_peer_id().address(address.clone());
+    if cfg!(windows) { options.allocate_new_port().build() } else { options.build() }
 }
