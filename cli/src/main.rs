@@ -26,6 +26,7 @@ mod commands;
 mod dispatch;
 mod doctor;
 mod failure;
+#[cfg(unix)]
 mod heap;
 mod input;
 mod observe;
@@ -39,8 +40,6 @@ mod socket;
 use std::io::{IsTerminal, stdin, stdout};
 use std::path::Path;
 use std::process::ExitCode;
-
-use clap::FromArgMatches;
 
 use answer::{Answer, Said, Show};
 use arguments::{Arguments, Command};
@@ -57,8 +56,7 @@ fn main() -> ExitCode {
             print(panic);
         }
     }));
-    let matches = arguments::help::parser().get_matches();
-    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    let arguments = arguments::help::parse();
     match &arguments.request.command {
         Command::Commands => {
             pages::commands(arguments.color);
@@ -72,6 +70,7 @@ fn main() -> ExitCode {
             let written = pages::manual(folder.as_deref());
             return written.map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS);
         }
+        #[cfg(unix)]
         Command::Serve(_) | Command::Watch { .. } | Command::Import(_) => heap::share_between_threads(),
         _ => {}
     }

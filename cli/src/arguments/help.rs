@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use clap::builder::StyledStr;
-use clap::{Command, CommandFactory};
+use clap::{Command, CommandFactory, FromArgMatches, Parser};
 
 use super::examples::EXAMPLES;
 use super::global::Arguments;
@@ -32,8 +32,15 @@ const TEMPLATE: &str = "\
 {before-help}Options:
 {options}{after-help}";
 
+/// Parses the command line, or exits with help or an error. The help is built only then: that takes longer than most commands.
+pub(crate) fn parse() -> Arguments {
+    Arguments::try_parse().unwrap_or_else(|_| {
+        Arguments::from_arg_matches(&parser().get_matches()).unwrap_or_else(|error| error.exit())
+    })
+}
+
 /// The parser, whose `--help` prints the first screen.
-pub(crate) fn parser() -> Command {
+fn parser() -> Command {
     let command = full();
     let screen = first_screen(&command);
     command.override_help(screen)
