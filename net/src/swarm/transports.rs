@@ -151,3 +151,18 @@ fn quic_config(keys: &Keypair, heartbeat: Duration) -> libp2p::quic::Config {
     config.handshake_timeout = DIAL_TIME;
     config
 }
+
+#[cfg(all(test, not(target_family = "wasm")))]
+mod tests {
+    use super::*;
+
+    /// Regression: QUIC kept its default of ten seconds.
+    #[test]
+    fn quic_waits_longer_than_the_heartbeat_does() {
+        let keys = Keypair::generate_ed25519();
+        for heartbeat in [1, 3, 60, 3600].map(Duration::from_secs) {
+            let idle = Duration::from_millis(quic_config(&keys, heartbeat).max_idle_timeout.into());
+            assert!(idle > 6 * heartbeat && idle > DIAL_TIME, "{idle:?} for a heartbeat of {heartbeat:?}");
+        }
+    }
+}

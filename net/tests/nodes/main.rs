@@ -10,6 +10,7 @@ mod invited;
 mod mesh;
 mod passing;
 mod priority;
+mod quic;
 mod relays;
 mod streams;
 mod support;

@@ -18,10 +18,11 @@ async function until(it, condition) {
   }
 }
 
-async function start(t, options = { volatile: true }, args = []) {
+async function start(t, options = { volatile: true }, args = [], hoursFast = 0) {
   const server = await serve();
   t.after(() => server.close());
   const it = await page(t, await launch(t, await profile(t), args), server.url);
+  if (hoursFast !== 0) await it.evaluate(`{ const { now } = Date; Date.now = () => now() + ${hoursFast * 3_600_000}; }`);
   await it.evaluate(open(options));
   return it;
 }
@@ -174,10 +175,11 @@ test("pause disconnects all tabs, and resume syncs the writes made during it", a
   await third.evaluate("board.likes.add(1).confirmed(1, { timeout: 20000 })");
 });
 
-test("two browsers sync through a hub without their space, and only devices with storage confirm", async (t) => {
+test("two browsers with wrong clocks sync through a hub without their space, and only devices with storage confirm", async (t) => {
   const hub = await Hub.empty(t);
   const address = await hub.serve();
-  const [one, other] = [await start(t, { name: "one", peers: [address] }), await start(t)];
+  // Regression: a reservation at the hub lasted an hour, so a page whose clock was an hour fast never had an address.
+  const [one, other] = [await start(t, { name: "one", peers: [address] }, [], 23), await start(t, { volatile: true }, [], -23)];
   await one.evaluate(create);
   await one.evaluate("board.likes.add(1)");
   // The ticket includes the relayed address as soon as the page has one.
