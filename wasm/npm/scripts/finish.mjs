@@ -1,4 +1,5 @@
 // The modules as text beside the modules, for bundlers that copy no files; and how large everything is.
+// With --brotli it also prints the sizes in brotli, which takes longer than all the rest.
 import { readFile, readdir, writeFile } from "node:fs/promises";
 import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -9,11 +10,10 @@ import { build } from "esbuild";
 const dist = new URL("../dist/", import.meta.url);
 const budget = JSON.parse(await readFile(new URL("../budget.json", import.meta.url), "utf8"));
 const kilo = (bytes) => `${(bytes / 1000).toFixed(1)} kB`.padStart(12);
-const pressed = (bytes) => [
-  bytes.length,
-  gzipSync(bytes, { level: 9 }).length,
-  brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 11, [constants.BROTLI_PARAM_SIZE_HINT]: bytes.length } }).length,
-];
+const presses = { raw: (bytes) => bytes, gzip: (bytes) => gzipSync(bytes, { level: 9 }) };
+if (process.argv.includes("--brotli")) {
+  presses.brotli = (bytes) => brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_SIZE_HINT]: bytes.length } });
+}
 
 /** What the types beside a script say too. */
 const DOCS = /^[ \t]*\/\*\*[\s\S]*?\*\/\n/gm;
@@ -22,7 +22,7 @@ const DOCS = /^[ \t]*\/\*\*[\s\S]*?\*\/\n/gm;
 function hold(name, allowed, parts) {
   let gzip = 0;
   for (const [part, bytes] of parts) {
-    const sizes = pressed(bytes);
+    const sizes = Object.values(presses).map((press) => press(bytes).length);
     gzip += sizes[1];
     console.log(`${part.padEnd(28)}${sizes.map(kilo).join("")}`);
   }
@@ -69,15 +69,17 @@ async function bundle() {
   };
 }
 
-/** Makes the generated bindings of the network use `src/network/globals.ts`. */
-async function importGlobals() {
-  const [path, line] = [new URL("network/glue.js", dist), 'import { WebSocket, Window } from "./globals.js";\n'];
-  await writeFile(path, line + (await readFile(path, "utf8")).replace(line, ""));
+/** Adds imports to generated bindings, where they shadow globals. */
+async function shadow(file, lines) {
+  const path = new URL(file, dist);
+  await writeFile(path, lines + (await readFile(path, "utf8")).replace(lines, ""));
 }
 
-await importGlobals();
+const paced = (folder) => `import { pace as queueMicrotask } from "${folder}/task.js";\n`;
+await shadow("glue.js", paced("."));
+await shadow("network/glue.js", `${paced("..")}import { WebSocket, Window } from "./globals.js";\n`);
 for (const folder of ["./", "document/", "network/"]) await shorten(folder);
-console.log(`${"".padEnd(28)}${["raw", "gzip", "brotli"].map((head) => head.padStart(12)).join("")}`);
+console.log(`${"".padEnd(28)}${Object.keys(presses).map((head) => head.padStart(12)).join("")}`);
 // What comes with the first of them, the others need not bring.
 const scripts = await bundle();
 hold("what a page loads at once", "entryGzip", [await module("rejoin_bg.wasm", "inline.js"), scripts("index.js")]);

@@ -8,6 +8,7 @@ import { page, profile, set } from "../browser/harness.mjs";
 import { Hub } from "../browser/hub.mjs";
 
 const ROWS = 50_000;
+const CHANGES = 200;
 
 /** Runs in the page. */
 async function firstSync(ticket, rows) {
@@ -19,18 +20,30 @@ async function firstSync(ticket, rows) {
   db.pause();
 }
 
-/** Runs in the page. Gives the median milliseconds from a write until the subscribers have run. */
-async function change() {
+/** Runs in the page. Gives the median milliseconds from a write until its subscriber runs. */
+async function change(changes) {
   const times = [];
-  for (let n = 0; n < 200; n += 1) {
+  for (let n = 0; n < changes; n += 1) {
     const [start, shown] = [performance.now(), Promise.withResolvers()];
-    const stop = board.tasks.subscribe(shown.resolve);
+    const stop = board.tasks.subscribe(() => shown.resolve(performance.now()));
     const commit = board.tasks.set(`task-${n * 97}`, { title: "Ship", done: true });
-    await shown.promise;
-    times.push(performance.now() - start);
+    times.push((await shown.promise) - start);
     await commit.then(stop);
   }
-  return times.sort((a, b) => a - b)[100];
+  return times.sort((a, b) => a - b)[changes / 2];
+}
+
+const sum = (numbers) => numbers.reduce((a, b) => a + b);
+
+/** Runs a function in a page. Returns its value, and the milliseconds of the page's tasks, longest first. */
+async function traced(it, ...call) {
+  await it.tracing.start({ categories: ["disabled-by-default-devtools.timeline"] });
+  const value = await it.evaluate(...call);
+  const { traceEvents } = JSON.parse(Buffer.from(await it.tracing.stop()));
+  const threads = traceEvents.filter(({ args }) => args?.name === "CrRendererMain").map(({ tid }) => tid);
+  // CPU time, so that other programs on the machine do not count.
+  const tasks = traceEvents.filter(({ name, tid }) => name === "RunTask" && threads.includes(tid)).map(({ tdur = 0 }) => tdur / 1000);
+  return { value, tasks: tasks.sort((a, b) => b - a) };
 }
 
 // Longer rows do not fit into the node's log, so it sends a snapshot.
@@ -43,13 +56,9 @@ for (const [how, length] of [["log", 20], ["snapshot", 160]]) {
     await hub.run("import", "board/tasks", file);
     await hub.serve();
     const [{ ticket }, it] = [await hub.run("ticket", "board"), await page(t, await launch(), server.url)];
-    await it.tracing.start({ categories: ["disabled-by-default-devtools.timeline"] });
-    await it.evaluate(firstSync, ticket, ROWS);
-    const { traceEvents } = JSON.parse(Buffer.from(await it.tracing.stop()));
-    const threads = traceEvents.filter(({ args }) => args?.name === "CrRendererMain").map(({ tid }) => tid);
-    // CPU time, so that other programs on the machine do not count.
-    const tasks = traceEvents.filter(({ name, tid }) => name === "RunTask" && threads.includes(tid)).map(({ tdur = 0 }) => tdur / 1000);
-    console.log(`CPU: ${tasks.reduce((a, b) => a + b).toFixed()} ms; tasks over 25 ms: ${tasks.filter((ms) => ms > 25).map(Math.round)}`);
-    console.log(`one change: ${(await it.evaluate(change)).toFixed(1)} ms`);
+    const { tasks } = await traced(it, firstSync, ticket, ROWS);
+    console.log(`CPU: ${sum(tasks).toFixed()} ms; longest tasks: ${tasks.slice(0, 5).map(Math.round)} ms`);
+    const { value, tasks: later } = await traced(it, change, CHANGES);
+    console.log(`one change: shown after ${value.toFixed(1)} ms; stored after ${(sum(later) / CHANGES).toFixed(1)} ms of CPU`);
   });
 }

@@ -27,6 +27,21 @@ const STORES = ["meta", "records", "facts"] as const;
 /** All keys that begin with a space: numbers sort before text, and text before arrays. */
 const all = (space: string): IDBKeyRange => IDBKeyRange.bound([space], [space, []]);
 
+/** Bytes of a record that one task stores. The browser copies and compresses a value before `add` returns. */
+const PIECE = 4 * 1024 * 1024;
+
+/** Adds a record. Its later pieces have their offset as a third part of the key. */
+function addInPieces(store: IDBObjectStore, key: [string, number], record: Uint8Array, from = 0): void {
+  const request = store.add(record.slice(from, from + PIECE), from === 0 ? key : [...key, from]);
+  if (from + PIECE < record.length) request.onsuccess = () => addInPieces(store, key, record, from + PIECE);
+}
+
+function joined(pieces: Uint8Array[]): Uint8Array {
+  const record = new Uint8Array(pieces.reduce((sum, piece) => sum + piece.length, 0));
+  pieces.reduce((from, piece) => (record.set(piece, from), from + piece.length), 0);
+  return record;
+}
+
 function result<T>(request: IDBRequest<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     request.onsuccess = () => resolve(request.result);
@@ -88,14 +103,18 @@ class Database implements Storage {
       return space;
     };
     const [recordKeys, records, factKeys, facts] = await Promise.all([
-      result(tx.objectStore("records").getAllKeys()) as Promise<[string, number][]>,
+      result(tx.objectStore("records").getAllKeys()) as Promise<[string, number, number?][]>,
       result(tx.objectStore("records").getAll()) as Promise<Uint8Array[]>,
       result(tx.objectStore("facts").getAllKeys()) as Promise<[string, string][]>,
       result(tx.objectStore("facts").getAll()) as Promise<Uint8Array[]>,
       done,
     ]);
+    let pieces: Uint8Array[] = [];
     recordKeys.forEach(([id, number], at) => {
-      of(id).records.push(records[at] as Uint8Array);
+      pieces.push(records[at] as Uint8Array);
+      if (recordKeys[at + 1]?.[2] !== undefined) return;
+      of(id).records.push(pieces.length > 1 ? joined(pieces) : (records[at] as Uint8Array));
+      pieces = [];
       storage.#next.set(id, number + 1);
     });
     factKeys.forEach(([id, name], at) => of(id).facts.push([name, facts[at] as Uint8Array]));
@@ -133,10 +152,9 @@ class Database implements Storage {
   }
 
   async append(space: string, record: Uint8Array): Promise<void> {
-    const copy = record.slice();
     const number = this.#next.get(space) ?? 0;
     this.#next.set(space, number + 1);
-    await this.#change((tx) => void tx.objectStore("records").add(copy, [space, number]));
+    await this.#change((tx) => addInPieces(tx.objectStore("records"), [space, number], record));
     // Record 0 only creates the space.
     if (number === 0 || this.#hasAskedToPersist) return;
     this.#hasAskedToPersist = true;

@@ -13,3 +13,30 @@ export function nextTask(): Promise<void> {
 
 let channel: MessageChannel | undefined;
 const waiting: (() => void)[] = [];
+
+/** Milliseconds of background work after which the page gets a turn. */
+const BUDGET = 8;
+/** A pause of this many milliseconds shows that the page has had its turn. */
+const PAUSE = 50;
+let spent = 0;
+let lastEnd = 0;
+
+/**
+ * Runs the ready futures of a module. The build imports it into the generated bindings, where it shadows `queueMicrotask`.
+ *
+ * Futures wake each other, so with plain microtasks a handshake, its reply and the first frames would share one task.
+ */
+export function pace(poll: () => void): void {
+  // Node draws nothing, and its tests may replace the timers.
+  if (typeof MessageChannel === "undefined" || globalThis.setImmediate !== undefined) return queueMicrotask(poll);
+  const run = (): void => {
+    const start = performance.now();
+    if (start - lastEnd > PAUSE) spent = 0;
+    if (spent > BUDGET) return void nextTask().then(() => ((spent = 0), queueMicrotask(run)));
+    poll();
+    lastEnd = performance.now();
+    spent += lastEnd - start;
+  };
+  // The second microtask lets the subscribers of a write run before its commit starts.
+  queueMicrotask(() => queueMicrotask(run));
+}

@@ -11,7 +11,7 @@ export type Show<T> = (key: unknown, value: unknown) => T;
 export type Changed = readonly string[] | undefined;
 
 /** Rows that one task reads while a large sync arrives. */
-const SLICE = 512;
+const SLICE = 256;
 /** The same, for the task that has also applied the rows. */
 const SHORT_SLICE = 64;
 /** A table that has so many more stale rows than rows is read again instead. */
