@@ -1,6 +1,8 @@
 //! Uses the packages outside the checkout, as their users do: the crates, the archive, and the crate from a git address.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
+
+use serde_json::Value;
 
 use crate::command::Line;
 use crate::{cache, dist, files, quick_start, workspace};
@@ -38,12 +40,13 @@ fn from_crates(top: &Path, packages: &Path, app: &Path) -> Result<(), String> {
         files::mirror(&unpacked, &files::tree(&unpacked), &app.join(name))?;
         rest += &format!("{name} = {{ path = '{name}' }}\n");
     }
-    build_and_run(top, app, &format!("'{version}'"), &rest)
+    write_app(top, app, &format!("'{version}'"), &rest)?;
+    build_and_run(app)
 }
 
-/// Commits the checkout to a scratch repository, and builds the README's program from its address.
+/// Commits the checkout to a scratch repository, and builds the README's program with what cargo fetches from it.
 fn from_git(top: &Path, repository: &Path, app: &Path) -> Result<(), String> {
-    // With a fixed date, equal files give an equal commit, which cargo has built before.
+    // With a fixed date, equal files give an equal commit, which cargo has fetched before.
     const DATE: &str = "2026-01-01T00:00:00Z";
     let commit = "-c user.name=xtask -c user.email=xtask@example.org commit --quiet --message snapshot";
     for words in ["init --quiet --initial-branch=main", "add --all", commit] {
@@ -52,10 +55,28 @@ fn from_git(top: &Path, repository: &Path, app: &Path) -> Result<(), String> {
             .setting("GIT_COMMITTER_DATE", DATE)
             .run(top)?;
     }
-    build_and_run(top, app, &format!("{{ git = 'file://{}' }}", repository.display()), "")
+    write_app(top, app, &format!("{{ git = 'file://{}' }}", repository.display()), "")?;
+    // Cargo compiles each new commit from nothing. At a fixed path, the files that it has fetched build incrementally.
+    let (fetched, fixed) = (fetched_checkout(app)?, app.with_file_name("git-checkout"));
+    let mut listed = files::tree(&fetched);
+    listed.retain(|file| !file.starts_with(".git"));
+    files::mirror(&fetched, &listed, &fixed)?;
+    write_app(top, app, &format!("{{ path = '{}' }}", fixed.display()), "")?;
+    build_and_run(app)
 }
 
-fn build_and_run(top: &Path, app: &Path, rejoin: &str, workspace: &str) -> Result<(), String> {
+/// Lets cargo fetch and resolve the dependencies of a program. Returns the folder in which it has put rejoin.
+fn fetched_checkout(app: &Path) -> Result<PathBuf, String> {
+    let metadata = Line::parse("cargo metadata --format-version 1").output(app)?;
+    let metadata: Value = serde_json::from_str(&metadata).map_err(|error| error.to_string())?;
+    let rejoin =
+        metadata["packages"].as_array().into_iter().flatten().find(|package| package["name"] == "rejoin");
+    let folder = rejoin.and_then(|package| Path::new(package["manifest_path"].as_str()?).parent());
+    Ok(folder.ok_or("cargo did not find rejoin at its git address")?.to_owned())
+}
+
+/// Writes the README's program as a package with this dependency on rejoin.
+fn write_app(top: &Path, app: &Path, rejoin: &str, workspace: &str) -> Result<(), String> {
     let profile = dev_profile(&files::read_text(&top.join("Cargo.toml"))?);
     let package = "[package]\nname = 'board'\nedition = '2024'";
     let manifest = format!(
@@ -66,6 +87,10 @@ fn build_and_run(top: &Path, app: &Path, rejoin: &str, workspace: &str) -> Resul
     for file in ["Cargo.lock", "rust-toolchain.toml"] {
         files::copy(&top.join(file), &app.join(file))?;
     }
+    Ok(())
+}
+
+fn build_and_run(app: &Path) -> Result<(), String> {
     // The build folder is shared. The target folder is not, or this command would replace the tested one.
     Line::parse("cargo build --target-dir target")
         .setting("CARGO_BUILD_BUILD_DIR", cache::target())

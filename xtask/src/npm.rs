@@ -44,7 +44,7 @@ pub(crate) fn build(top: &Path) -> Result<(), String> {
         for types in ["inline-soon.d.ts", "inline-rest.d.ts"] {
             files::copy(&package.join("src").join(types), &package.join("dist").join(types))?;
         }
-        run(package, "npx tsc")?;
+        run(package, "node_modules/.bin/tsc")?;
         split(top, package)?;
         shrinking.extend(PARTS.map(shrink));
         shrinking.into_iter().try_for_each(|task| task.join().expect("shrinking does not panic"))

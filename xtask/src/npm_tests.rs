@@ -40,7 +40,12 @@ pub(crate) fn node(top: &Path) -> Result<(), String> {
         "../../examples/web",
         "../../examples/web/worker",
     ] {
-        Line::parse("npx tsc -p").path(project).run(&package)?;
+        // The compiler then checks only the files that have changed, and those that use them.
+        let state = cache::target().join("tsc").join(project.replace(['.', '/'], "_"));
+        Line::parse("node_modules/.bin/tsc --incremental --tsBuildInfoFile")
+            .path(state)
+            .arguments(&["-p", project])
+            .run(&package)?;
     }
     Line::parse(NODE_TEST).path("test/").run(&package)
 }

@@ -6,6 +6,7 @@ import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
+import { build } from "esbuild";
 import puppeteer from "puppeteer-core";
 
 const TYPES = { js: "text/javascript", mjs: "text/javascript", wasm: "application/wasm" };
@@ -48,6 +49,26 @@ function script(path) {
   return `${lines.join("\n")}\nglobalThis.rejoin = Object.assign({}, ${all.join(", ")});`;
 }
 
+/** Resolves names as the server does. Each script keeps its own URL, beside which it finds its WebAssembly. */
+function served(bundler) {
+  bundler.onResolve({ filter: /./ }, ({ path, importer }) => ({
+    path: NAMES.get(path) ?? new URL(path, `file://${importer}`).pathname,
+    namespace: "served",
+    external: path.startsWith("#text/"),
+  }));
+  bundler.onLoad({ filter: /./ }, async ({ path }) => ({
+    contents: (await readFile(file(path), "utf8")).replaceAll("import.meta.url", `new URL("${path}", location.href)`),
+  }));
+}
+
+let bundled;
+/** The main page's scripts as one file. Fifty requests would cost more than most tests. The editor's page loads them one by one. */
+async function bundle() {
+  const how = { bundle: true, format: "esm", write: false, plugins: [{ name: "served", setup: served }] };
+  bundled ??= build({ ...how, stdin: { contents: script("/main.js"), sourcefile: "/main.js" } });
+  return (await bundled).outputFiles[0].text;
+}
+
 /** Serves the package, and a page whose only script makes it `globalThis.rejoin`. */
 export async function serve() {
   const server = createServer(async (request, answer) => {
@@ -57,6 +78,11 @@ export async function serve() {
       if (path === "/" || path === EDITOR) {
         answer.setHeader("content-type", "text/html");
         answer.end(`<!doctype html><title>page</title><script type="module" src="${path === "/" ? "" : path}/main.js"></script>`);
+        return;
+      }
+      if (path === "/main.js") {
+        answer.setHeader("content-type", TYPES.js);
+        answer.end(await bundle());
         return;
       }
       let body = path.endsWith("/main.js") ? script(path) : await readFile(file(path));
@@ -112,7 +138,8 @@ export function launch(t, userDataDir, args = []) {
 
 /** Launches a browser that is closed however the test ends. */
 async function started(t, options, args = []) {
-  const browser = await puppeteer.launch({ ...options, args: ["--no-sandbox", ...args] });
+  // Without a graphics card, Chromium would emulate one.
+  const browser = await puppeteer.launch({ ...options, args: ["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer", ...args] });
   t.after(() => browser.close().catch(() => {}));
   return browser;
 }
