@@ -10,6 +10,7 @@ import type { Dialled, Net } from "./network/glue.js";
 import { Source } from "./readable.js";
 import { RejoinError } from "./errors.js";
 import type { Incident } from "./space.js";
+import { pace } from "./task.js";
 
 /** Network options of a database. */
 export interface Reach {
@@ -92,6 +93,8 @@ export class Network {
     const joined = this.#joining.then(async () => {
       this.#hasAddress = this.#reach.peers.some(isDialable);
       const space = await join();
+      // Another future reports the addresses. It is ready, but may not have run yet.
+      await new Promise<void>(pace);
       if (this.#hasAddress) this.#unreachable.delete(space.id());
       else {
         this.#unreachable.add(space.id());

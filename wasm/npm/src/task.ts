@@ -18,6 +18,8 @@ const waiting: (() => void)[] = [];
 const BUDGET = 8;
 /** A pause of this many milliseconds shows that the page has had its turn. */
 const PAUSE = 50;
+/** The calls that wait, in order. The first stays here while it runs. */
+const polls: (() => void)[] = [];
 let spent = 0;
 let lastEnd = 0;
 
@@ -29,14 +31,25 @@ let lastEnd = 0;
 export function pace(poll: () => void): void {
   // Node draws nothing, and its tests may replace the timers.
   if (typeof MessageChannel === "undefined" || globalThis.setImmediate !== undefined) return queueMicrotask(poll);
-  const run = (): void => {
-    const start = performance.now();
-    if (start - lastEnd > PAUSE) spent = 0;
-    if (spent > BUDGET) return void nextTask().then(() => ((spent = 0), queueMicrotask(run)));
-    poll();
+  if (polls.push(poll) === 1) schedule();
+}
+
+/** The second microtask lets the subscribers of a write run before its commit starts. */
+const schedule = (): void => queueMicrotask(() => queueMicrotask(runFirst));
+
+function runFirst(): void {
+  const start = performance.now();
+  if (start - lastEnd > PAUSE) spent = 0;
+  if (spent > BUDGET) {
+    spent = 0;
+    return void nextTask().then(schedule);
+  }
+  try {
+    polls[0]?.();
+  } finally {
+    polls.shift();
     lastEnd = performance.now();
     spent += lastEnd - start;
-  };
-  // The second microtask lets the subscribers of a write run before its commit starts.
-  queueMicrotask(() => queueMicrotask(run));
+    if (polls.length > 0) schedule();
+  }
 }
