@@ -1,10 +1,9 @@
 //! Bounded, canonical bytes.
 //!
-//! Everything that crosses a trust boundary is postcard behind types that know their bound, because plain postcard is
-//! generous: five bytes can claim 10^10 empty items, a varint may be padded, trailing bytes are ignored. Two rules close
-//! that: a sequence is refused by its *claimed* length before anything is allocated, and bytes are accepted only if
-//! encoding what they decode to gives the same bytes. So one meaning has one encoding, and hashes of bytes are hashes of
-//! meanings. No wire type is recursive.
+//! Data that crosses a trust boundary is postcard, decoded into bounded types. Plain postcard is too lenient: five bytes can
+//! claim 10^10 empty items, a varint may be padded, and trailing bytes are ignored. Two rules prevent that. A sequence is refused
+//! by its *claimed* length, before anything is allocated. Bytes are accepted only if the decoded value encodes to the same bytes.
+//! So each value has exactly one encoding and one hash. No wire type is recursive.
 
 pub(crate) mod number;
 
@@ -19,7 +18,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::error::CodecError;
 
-/// Encodes a value of ours. Our own types always encode; a failure is a bug here, so it panics.
+/// Encodes a value. The types of this crate always encode, so a failure is a bug and panics.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
     // postcard pushes byte by byte: most values fit without growing.
     append(value, Vec::with_capacity(ROOM))
@@ -32,7 +31,7 @@ pub(crate) fn append<T: Serialize + ?Sized>(value: &T, bytes: Vec<u8>) -> Vec<u8
 
 const ROOM: usize = 128;
 
-/// Decodes bytes that somebody else may have written: all of them, canonical, within bounds.
+/// Decodes untrusted bytes. They must be canonical and within bounds, with no trailing bytes.
 pub fn decode<T: DeserializeOwned + Serialize>(mut bytes: &[u8]) -> Result<T, CodecError> {
     let value = take(&mut bytes)?;
     if bytes.is_empty() { Ok(value) } else { Err(CodecError::NotCanonical) }
@@ -54,7 +53,7 @@ fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     postcard::serialize_with_flavor(value, Expected(bytes)) == Ok(true)
 }
 
-/// Takes bytes as long as they are those that are left.
+/// A serializer output that fails at the first byte that differs from the expected ones.
 struct Expected<'a>(&'a [u8]);
 
 impl Flavor for Expected<'_> {
@@ -131,7 +130,7 @@ impl<'de, T: Deserialize<'de>, const MAX: usize> Deserialize<'de> for BoundedVec
                 if claimed > MAX {
                     return Err(de::Error::invalid_length(claimed, &self));
                 }
-                // A short frame may still claim MAX items: grow with what really arrives.
+                // A short frame may still claim MAX items, so grow only with the decoded items.
                 let mut items = Vec::with_capacity(claimed.min(64));
                 while let Some(item) = seq.next_element()? {
                     if items.len() == MAX {
@@ -234,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_come_back_from_json_within_their_bound() {
+    fn bytes_round_trip_through_json_within_their_bound() {
         let bytes = BoundedBytes::<3>::new(vec![0, 128, 255]).unwrap();
         let json = serde_json::to_string(&bytes).unwrap();
         assert_eq!(serde_json::from_str::<BoundedBytes<3>>(&json).unwrap(), bytes);
@@ -242,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn one_meaning_has_one_encoding() {
+    fn a_value_has_one_encoding() {
         assert_eq!(decode::<u64>(&[5]), Ok(5));
         // The same 5 as a padded varint, and 5 with a byte behind it.
         assert_eq!(decode::<u64>(&[0x85, 0x80, 0x00]), Err(CodecError::NotCanonical));

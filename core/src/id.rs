@@ -1,7 +1,7 @@
-//! Names: spaces, devices, replicas, dots, and the hashes that vouch for them.
+//! Identifiers of spaces, devices, replicas and dots, and the hash types.
 //!
-//! A replica id is derived from a device key, a space and a nonce, so nobody can write under another's id and a device
-//! can take a new one (a new *incarnation*) whenever reuse of a sequence number is possible.
+//! A replica id is derived from a device key, a space and a nonce, so a device cannot write under another device's id. A device
+//! takes a new id (a new *incarnation*) whenever it might reuse a sequence number.
 
 use alloc::vec::Vec;
 use core::fmt;
@@ -52,7 +52,7 @@ pub(crate) mod domain {
 pub(crate) fn hash(domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     #[allow(clippy::cast_possible_truncation, reason = "domains are short constants")]
     let length = [domain.len() as u8];
-    // Most of what is hashed is short, and one call over one piece costs half of many over parts.
+    // Most inputs are short. Hashing one joined buffer costs half as much as hashing its parts.
     let mut whole = [0; SHORT];
     let mut filled = 0;
     for part in [&length, domain].into_iter().chain(parts.iter().copied()) {
@@ -77,8 +77,8 @@ fn hash_parts(length: &[u8], domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     *hasher.finalize().as_bytes()
 }
 
-/// The same hash over what `write` appends, `room` bytes or so. What is long and has to be put together first is put
-/// together behind its domain: only chunks that are there at once are hashed side by side.
+/// Like [`hash`], over the bytes that `write` appends, about `room` of them. The input is built directly behind its domain,
+/// because BLAKE3 hashes chunks in parallel only if it gets them in one call.
 pub(crate) fn hash_written(domain: &[u8], room: usize, write: impl FnOnce(&mut Vec<u8>)) -> [u8; 32] {
     let mut whole = Vec::with_capacity(1 + domain.len() + room);
     whole.push(u8::try_from(domain.len()).expect("domains are short constants"));
@@ -140,7 +140,7 @@ bytes_name!(
     SpaceId, 32
 );
 bytes_name!(
-    /// The public Ed25519 key of a device: the member that vouches for what its replicas write.
+    /// The public Ed25519 key of a device. It verifies the writes of the device's replicas.
     DeviceKey, 32
 );
 bytes_name!(
@@ -168,11 +168,11 @@ bytes_name!(
     Nonce, 16
 );
 bytes_name!(
-    /// One signed record of who may do what in a closed space.
+    /// The id of a signed membership record of a closed space.
     RecordId, 32
 );
 
-/// The beginning of the name of a record, as nonces have it.
+/// The prefix of a record id, as stored in a nonce.
 pub(crate) type GrantTag = [u8; 8];
 
 impl RecordId {
@@ -182,24 +182,24 @@ impl RecordId {
 }
 
 impl Nonce {
-    /// One that says which record lets its device write. What is left of it is random: a device has few ids.
+    /// Embeds the grant that lets the device write. The rest stays random, which is enough because a device has few ids.
     pub(crate) fn under(mut self, grant: &RecordId) -> Self {
         self.0[..8].copy_from_slice(&grant.tag());
         self
     }
 
-    /// Which record that is, in a closed space.
+    /// The embedded grant. It is meaningful only in a closed space.
     pub(crate) fn grant(&self) -> GrantTag {
         cut(&self.0)
     }
 }
 
-/// How the id of a closed space begins, and that of no other.
+/// The prefix that only ids of closed spaces have.
 const CLOSED: [u8; 2] = [0xc1, 0x05];
 
 impl SpaceId {
-    /// Whether only [members](crate::members) may have anything of the space. Its name says so, and not a record that could be
-    /// lost: whoever knows the space at all keeps it closed.
+    /// Whether only [members](crate::members) may access the space. This is part of the id, because a record could be lost. So
+    /// every device that knows the id treats the space as closed.
     pub fn is_closed(&self) -> bool {
         self.0.starts_with(&CLOSED)
     }
@@ -232,7 +232,7 @@ impl ReplicaId {
         Self(Uuid::new_v8(cut(&hash)))
     }
 
-    /// A replica id for values that stand alone, without a device: any number that is unique among the replicas.
+    /// A replica id for standalone values, without a device. The number must be unique among the replicas.
     pub const fn from_u128(number: u128) -> Self {
         Self(Uuid::from_u128(number))
     }
@@ -254,7 +254,7 @@ impl fmt::Display for ReplicaId {
     }
 }
 
-/// As it is printed.
+/// Parses the `Display` format.
 impl FromStr for ReplicaId {
     type Err = CodecError;
 
@@ -281,12 +281,12 @@ impl<'de> Deserialize<'de> for ReplicaId {
     }
 }
 
-/// One act of one replica: its `seq`-th dot, counted from 1 without gaps.
+/// The id of one write of a replica. Its `seq` counts from 1 without gaps.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Dot {
-    /// Who acted.
+    /// The author.
     pub replica: ReplicaId,
-    /// Which of its acts, from 1.
+    /// The sequence number, from 1.
     pub seq: u64,
 }
 
@@ -407,7 +407,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_hashed_as_its_parts_are() {
+    fn hash_written_equals_hash() {
         for length in [0, 1, 255, 1024, 6145] {
             let bytes = alloc::vec![7; length];
             let written = hash_written(domain::TREE, length, |out| out.extend_from_slice(&bytes));

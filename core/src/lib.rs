@@ -1,28 +1,29 @@
-//! The pure core of rejoin: replicas that edit apart and come together again.
+//! The pure core of rejoin: replicas that are edited offline and merged later.
 //!
-//! Nothing here reads a clock, draws a random number, opens a socket or a file, or starts a thread. Time, randomness
-//! and received bytes come in as arguments; effects leave through one ordered queue. That is what lets the simulator
-//! replay any run from one seed, and what lets the same code run natively and in a browser.
+//! This crate reads no clock, draws no random number, opens no socket or file, and starts no thread. Time, randomness and
+//! received bytes are arguments, and effects leave through one ordered queue. So the simulator can replay any run from a
+//! seed, and the same code runs natively and in a browser.
 //!
-//! Modules, lower ones first; arrows point upwards in this list only (a test reads the `use` lines):
+//! A module uses only those in its own row or above it. A test checks that.
 //!
-//! | module | what it holds |
+//! | module | contents |
 //! |---|---|
-//! | [`id`], [`limits`], [`error`], [`planted`], `gather`, [`codec`] | names, bounds with their reasons, small maps, bounded canonical bytes |
-//! | [`resilience`] | failure detector, backoff, circuit breaker, bulkhead: for hosts and apps |
+//! | [`id`], [`limits`], [`error`], [`planted`], [`resilience`], `gather` | ids, bounds, injected faults; failure detector, backoff, circuit breaker |
+//! | [`codec`] | bounded, canonical bytes |
 //! | [`identity`] | device keys and signatures |
 //! | [`clock`] | version vectors, the frontier, Lamport and hybrid logical clocks |
-//! | [`value`] | self-describing values and serde access to them |
-//! | [`row`] | row keys, entries, deltas, and the one merge rule |
-//! | [`crdt`] | counters, sets, maps, registers: views over rows |
-//! | [`tree`] | the canonical hash of a state |
-//! | [`store`] | the small storage trait and a store in memory |
-//! | [`boundary`] | every input, output, event and setting of an engine |
-//! | `state` | one space over a store: memory above durable |
-//! | [`feed`], [`pasts`], [`index`], [`image`], [`recording`], [`remains`] | parts of `state`: what became of each row; why it holds what it does; rows by what they hold; a space as one compact file, for backups; what happened of late, without what it was about; what is left of a damaged store |
-//! | `sync` | messages and sessions: moves dots and bytes, knows no CRDT |
-//! | [`engine`] | the pure state machine that a host drives |
-//! | [`members`] | who may do what in a closed space, and how two devices find that out before they sync |
+//! | [`value`] | self-describing values, and serde access to them |
+//! | [`row`] | row keys, entries, deltas, and the merge rule |
+//! | [`crdt`], [`tree`], [`store`] | data types as views over rows; the root hash; the storage trait and a store in memory |
+//! | [`boundary`] | the inputs, outputs, events and settings of an engine |
+//! | `state` | the parts of a replica: overlay, heads, log, hash tree, own id, stage, permissions |
+//! | `derived`: [`feed`], [`index`] | change feed, indexes, expiry, undo |
+//! | `replica` | local writes, remote deltas, commits |
+//! | `fork` | detection of forks, and renames |
+//! | `membership`, `snapshot` | revocation of a removed member's deltas; the merge of a snapshot |
+//! | `inspect`: [`pasts`], [`history`], [`image`], [`recording`], [`remains`] | row history, backups, recordings, checks, recovery |
+//! | `sync` | messages and sessions; it knows no data type |
+//! | [`engine`], [`members`] | the state machine that a host drives; the members of a closed space |
 #![no_std]
 #![cfg_attr(docsrs, feature(doc_cfg))]
 

@@ -1,6 +1,6 @@
 //! Prose names its subject, and cites only files that exist.
 //!
-//! Prose is Markdown, and the comments and string literals of source files. `core/src` is not checked for words yet.
+//! Prose is Markdown, and the comments and string literals of source files.
 
 use std::collections::BTreeSet;
 
@@ -16,10 +16,9 @@ const VAGUE: [&str; 5] = [
     concat!("mean", "while"),
 ];
 
-/// Folders with recorded data, generated files, or prose that is still to be rewritten.
+/// Folders with recorded data or generated files.
 const UNCHECKED: [&str; 5] =
     ["demo/data/", "tests/cli/", "tests/fixtures/0.", "wasm/npm/dist/", "wasm/npm/same/"];
-const NOT_REWRITTEN: &str = "core/src/";
 
 /// The file types that hold prose, and those whose citations are checked.
 const WITH_PROSE: [&str; 10] = ["md", "rs", "ts", "tsx", "mjs", "js", "html", "toml", "yml", "sh"];
@@ -50,7 +49,7 @@ fn prose(file: &File) -> String {
 
 pub(crate) fn check_words(tree: &[File]) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for file in checked(tree).filter(|file| !file.path.starts_with(NOT_REWRITTEN)) {
+    for file in checked(tree) {
         for (index, line) in prose(file).lines().enumerate() {
             // Released names keep the words: in code spans, in paths such as `Step::Name`, and as JSON fields.
             let outside_spans = line.split('`').step_by(2).collect::<Vec<_>>().join(" ");
@@ -115,7 +114,7 @@ fn vague_words_are_found_in_pages_comments_and_help() {
         );
         let page = format!("fine\nThen {word}.\n");
         let tree =
-            plant(&[("src/a.rs", &rust), ("docs/a.md", &page), ("core/src/a.rs", &rust), ("a.ts", &page)]);
+            plant(&[("src/a.rs", &rust), ("docs/a.md", &page), ("demo/data/a.rs", &rust), ("a.ts", &page)]);
         assert_eq!(places(&check_words(&tree)), ["src/a.rs:1", "src/a.rs:3", "docs/a.md:2", "a.ts:2"]);
     }
 }

@@ -1,4 +1,4 @@
-//! Numbers as postcard writes them (LEB128: 7 bits a byte, least significant first), for what is packed by hand.
+//! Postcard's varints (LEB128: 7 bits a byte, least significant first), for formats that are encoded by hand.
 
 use alloc::vec::Vec;
 
@@ -21,7 +21,7 @@ pub(crate) fn push_sized(bytes: &mut Vec<u8>, slice: &[u8]) {
     bytes.extend_from_slice(slice);
 }
 
-/// Takes a number off the front that [`push`] wrote, and no other form of it.
+/// Takes a number off the front. Accepts only the encoding that [`push`] writes.
 #[inline]
 pub(crate) fn take(bytes: &mut &[u8]) -> Result<u64, CodecError> {
     match bytes.split_first() {
@@ -46,26 +46,26 @@ fn take_long(bytes: &mut &[u8]) -> Result<u64, CodecError> {
         }
         number |= bits << (7 * at);
         if first & 0x80 == 0 {
-            // A last byte of nothing is padding.
+            // A last byte of zero is padding.
             return if *first == 0 && at > 0 { Err(CodecError::NotCanonical) } else { Ok(number) };
         }
     }
     Err(CodecError::Malformed)
 }
 
-/// The same for a length that has to be in memory.
+/// Like [`take`], for a length that must fit in `usize`.
 #[inline]
 pub(crate) fn take_length(bytes: &mut &[u8]) -> Result<usize, CodecError> {
     usize::try_from(take(bytes)?).map_err(|_| CodecError::Malformed)
 }
 
-/// How far `to` is from `from`, small when they are near, whichever is larger.
+/// The zigzag encoding of `to - from`. It is small for close numbers, whichever is larger.
 pub(crate) const fn difference(from: u64, to: u64) -> u64 {
     let by = to.wrapping_sub(from);
     (by << 1) ^ (0_u64.wrapping_sub(by >> 63))
 }
 
-/// What is so far from `from`.
+/// The inverse of [`difference`]: returns `to`.
 pub(crate) const fn apart(from: u64, difference: u64) -> u64 {
     from.wrapping_add((difference >> 1) ^ 0_u64.wrapping_sub(difference & 1))
 }
@@ -78,7 +78,7 @@ mod tests {
     use crate::codec;
 
     properties! {
-        fn numbers_are_postcards(number: u64, byte: u8, at: usize) -> bool {
+        fn numbers_match_postcard(number: u64, byte: u8, at: usize) -> bool {
             let mut bytes = Vec::new();
             push(&mut bytes, number);
             let same = bytes == codec::encode(&number) && take(&mut &*bytes) == Ok(number);
@@ -89,19 +89,19 @@ mod tests {
             same && codec::decode::<u64>(&bytes).ok() == read
         }
 
-        fn differences_are_undone(from: u64, to: u64) -> bool {
+        fn apart_inverts_difference(from: u64, to: u64) -> bool {
             apart(from, difference(from, to)) == to
         }
     }
 
     #[test]
-    fn near_is_short_in_both_directions() {
+    fn close_numbers_have_a_small_difference() {
         assert_eq!([difference(5, 5), difference(5, 4), difference(5, 6)], [0, 1, 2]);
         assert_eq!(difference(u64::MAX, 0), 2);
     }
 
     #[test]
-    fn what_is_longer_than_it_has_to_be_is_refused() {
+    fn padded_and_overlong_numbers_are_refused() {
         assert!(take(&mut [0x85, 0].as_slice()).is_err());
         assert!(take(&mut [0xff; 10].as_slice()).is_err());
         let most = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 1];

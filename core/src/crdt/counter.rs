@@ -1,31 +1,29 @@
 //! Counters.
 //!
-//! Problem: a number that several replicas change at once, where every change must count exactly once, however often
-//! and in whatever order states are exchanged.
+//! Problem: several replicas change a number concurrently. Every change must count exactly once, however often and in whatever
+//! order states are exchanged.
 //!
-//! Idea: a row for each replica, written by that replica alone, with the running total of its own changes; the counter
-//! is the sum. A change continues from the writer's own live entry and kills it, so a row holds one entry, and space
-//! follows the number of replicas and not of changes. An entry that lies in another replica's row than its writer's
-//! counts for nothing. A new incarnation of a device is a new replica: it never touches the old row.
+//! Idea: each replica writes its own row, with the running total of its changes. The counter is the sum. A change continues from
+//! the writer's live entry and kills it, so a row holds one entry. Storage grows with the number of replicas, not of changes. An
+//! entry in another replica's row is ignored. A new incarnation of a device is a new replica, and never touches the old row.
 //!
 //! | element | payload (canonical varints) |
 //! |---|---|
 //! | 16 bytes: replica id | its running total (grow only), or its totals up and down |
-//! | 17 bytes: replica id, 0 | what resets have seen of its totals up and down; written by whoever resets |
-//! | 20 bytes: hash of a key | what was added under the key, by anybody: see once.rs |
+//! | 17 bytes: replica id, 0 | its totals up and down that resets have seen; written by the replica that resets |
+//! | 20 bytes: hash of a key | the amount that any replica added under the key: see once.rs |
 //!
 //! Concurrent cases:
 //! * *Change and change*: different rows, both count.
-//! * *Change and [`PnCounterView::reset`]*: a reset notes for each replica the totals that it saw, and the sum leaves
-//!   out what any reset has noted. So exactly the changes that no reset had seen count, also when two replicas reset at
-//!   once. Noting the opposite of the sum in a single row would be simpler, and two resets at once would then take the
-//!   same changes away twice (riak_dt pull request 53 reports that as an open question). The price is a row for each
-//!   replica that has counted.
-//! * *Change and `clear`*: the change brings back its writer's whole running total, because one entry holds all of it.
-//!   This is the anomaly of embedded counters (Baquero, Almeida, Lerche, The problem with embedded CRDT counters and a
-//!   solution, PaPoC 2016). A replica that has seen the clear starts again from nothing.
-//! * *`reset` and `clear`*: the reset's note survives the clear, so changes that come after the clear and do not know of
-//!   the note are hidden up to the amount noted. To set a counter to zero, reset it; clear it to get rid of it.
+//! * *Change and [`PnCounterView::reset`]*: a reset notes the totals that it saw for each replica, and the sum leaves out what
+//!   any reset has noted. So exactly the changes that no reset had seen count, even after concurrent resets. Noting the negated
+//!   sum in a single row would be simpler. But two concurrent resets would then subtract the same changes twice (riak_dt pull
+//!   request 53 reports that as an open question). The cost is a row for each replica that has counted.
+//! * *Change and `clear`*: the change restores its writer's whole running total, because one entry holds all of it. This is the
+//!   anomaly of embedded counters (Baquero, Almeida, Lerche, The problem with embedded CRDT counters and a solution, PaPoC 2016).
+//!   A replica that has seen the clear starts again from zero.
+//! * *`reset` and `clear`*: the reset's note survives the clear. Changes that follow the clear and have not seen the note are
+//!   hidden, up to the noted amount. Use `reset` to set a counter to zero, and `clear` to delete it.
 
 use alloc::collections::BTreeMap;
 use core::ops::ControlFlow;
@@ -47,9 +45,9 @@ view!(
     PnCounterView, PN_COUNTER
 );
 
-/// A [`GCounterView`] that stands alone.
+/// A standalone [`GCounterView`].
 pub type GCounter = Standalone<GCounterView>;
-/// A [`PnCounterView`] that stands alone.
+/// A standalone [`PnCounterView`].
 pub type PnCounter = Standalone<PnCounterView>;
 
 impl GCounterView {
@@ -66,7 +64,7 @@ impl GCounterView {
         rows.put(key, payload(&total))
     }
 
-    /// The sum of all that was added; a sum beyond 2^64 - 1 reads as that.
+    /// The sum of all additions. It saturates at 2^64 - 1.
     pub fn value<R: ReadRows>(&self, rows: &R) -> Result<u64, R::Error> {
         let mut sum = 0_u64;
         rows_of::scan(&self.0, rows, &Keys::All, |element, entries| {
@@ -78,7 +76,7 @@ impl GCounterView {
     }
 }
 
-/// What went up and what went down, each on its own: both only grow, so the larger of two is the later.
+/// Separate totals of increments and decrements. Both only grow, so the larger of two values is the later.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Totals {
     pub(super) up: u64,
@@ -119,7 +117,7 @@ impl Total for Totals {
 #[derive(Clone, Copy, Debug, Default)]
 struct Part {
     total: Totals,
-    /// What resets have seen of it.
+    /// The totals that resets have seen.
     reset: Totals,
 }
 
@@ -132,8 +130,8 @@ impl Part {
 }
 
 impl PnCounterView {
-    /// Adds `n`, which may be negative. Nothing is written for 0. Fails with [`DataError::CounterFull`] when all that the
-    /// writer ever added, or all that it ever took away, would pass 2^64 - 1.
+    /// Adds `n`, which may be negative. Nothing is written for 0. Fails with [`DataError::CounterFull`] when the writer's total
+    /// of increments, or of decrements, would pass 2^64 - 1.
     pub fn add<W: WriteRows>(&self, rows: &mut W, n: i64) -> Result<(), W::Error> {
         if n == 0 {
             return Ok(());
@@ -142,7 +140,7 @@ impl PnCounterView {
         let key = total_row(&self.0, &author)?;
         let mut total = Totals::default();
         rows.peek(&key, &mut |entries| total = own_total(entries, &author).unwrap_or_default())?;
-        // After a clear the own total may be gone and a reset's note still there: what is counted from here on must show.
+        // A clear may remove the writer's total and leave a reset's note. Continue from the note, so that new changes count.
         rows.peek(&reset_row(&self.0, &author)?, &mut |entries| total = noted(entries).max(total))?;
         let side = if n > 0 { &mut total.up } else { &mut total.down };
         *side = side.checked_add(n.unsigned_abs()).ok_or(DataError::CounterFull)?;
@@ -157,8 +155,8 @@ impl PnCounterView {
         Ok(i64::try_from(bounded).expect("clamped"))
     }
 
-    /// Takes away what the writer sees: the value is 0 then, and a change that the writer did not see yet will count
-    /// once it arrives. Writes a row for each replica, and for each key, that has counted since the last reset.
+    /// Resets the value to 0. A change that the writer has not seen counts once it arrives. Writes a row for each replica, and
+    /// for each key, that has counted since the last reset.
     pub fn reset<W: WriteRows>(&self, rows: &mut W) -> Result<(), W::Error> {
         for (replica, part) in self.parts(rows)?.0 {
             let seen = part.total.max(part.reset);
@@ -204,7 +202,7 @@ impl PnCounter {
         self.write(|view, rows| view.add(rows, n))
     }
 
-    /// Takes away what is here now; see [`PnCounterView::reset`].
+    /// Resets the value to 0; see [`PnCounterView::reset`].
     pub fn reset(&mut self) -> Result<(), DataError> {
         self.write(|view, rows| view.reset(rows))
     }
@@ -243,7 +241,7 @@ pub(super) fn own_total<T: Total>(entries: &[Entry], replica: &ReplicaId) -> Opt
     decoded.max_by_key(|(rank, _)| *rank).map(|(_, total)| total)
 }
 
-/// What resets have seen: the larger of each, since the one that saw more saw all that the other saw.
+/// The totals that resets have seen. Takes the maximum of each, because a larger total includes the smaller one.
 pub(super) fn noted(entries: &[Entry]) -> Totals {
     let decoded = entries.iter().filter_map(|entry| Totals::decode(&entry.payload));
     decoded.fold(Totals::default(), Totals::max)
@@ -259,21 +257,21 @@ mod tests {
     const PEER: ReplicaId = ReplicaId::from_u128(2);
 
     #[test]
-    fn a_counter_stops_at_its_end_and_says_so() {
+    fn a_counter_reports_overflow() {
         let mut grow = GCounter::new(ME);
         grow.add(u64::MAX).unwrap();
         assert_eq!(grow.add(1), Err(DataError::CounterFull));
         assert_eq!(grow.value(), u64::MAX, "nothing was changed");
         let mut other = grow.fork(PEER);
         other.add(9).unwrap();
-        assert_eq!(other.value(), u64::MAX, "a sum beyond the end reads as the end");
+        assert_eq!(other.value(), u64::MAX, "the sum saturates");
 
         let mut counter = PnCounter::new(ME);
         counter.add(i64::MIN).unwrap();
         counter.add(i64::MIN).unwrap_err();
         assert_eq!(counter.value(), i64::MIN);
         counter.add(i64::MAX).unwrap();
-        assert_eq!(counter.value(), -1, "up and down have an end each");
+        assert_eq!(counter.value(), -1, "increments and decrements have separate limits");
     }
 
     #[test]
@@ -290,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn after_a_clear_a_counter_starts_again_even_beside_the_note_of_a_reset() {
+    fn a_counter_restarts_after_a_clear_with_a_concurrent_reset() {
         let mut a = PnCounter::new(ME);
         a.add(5).unwrap();
         let mut b = a.fork(PEER);
@@ -303,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_counts_for_another_and_garbage_counts_for_nothing() {
+    fn entries_in_foreign_rows_and_malformed_entries_are_ignored() {
         let view = GCounterView::at("visits").unwrap();
         let mut rows = Rows::new();
         for (author, element, payload) in [

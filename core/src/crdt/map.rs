@@ -1,19 +1,19 @@
 //! The last-writer-wins map.
 //!
-//! Problem: a map that replicas edit at once, where a key has one value and nothing is lost silently.
+//! Problem: replicas edit a map concurrently. Each key must have one value, and no write may be lost silently.
 //!
-//! Idea: a row for each key. A put kills what its writer saw in the row, so live together are only values that no write
-//! has seen; the one with the largest (timestamp, dot) is shown, the others wait in [`LwwMapView::conflicts`] until the
-//! next put to the key. It is a multi-value map that shows one value.
+//! Idea: a row for each key. A put kills the entries that its writer saw in the row, so only concurrent values are live together.
+//! Reads return the one with the largest (timestamp, dot). The others stay in [`LwwMapView::conflicts`] until the next put to the
+//! key. It is a multi-value map that shows one value.
 //!
 //! A whole number is one key in all its [spellings](Value::spellings). A row keeps the spelling that created it.
 //!
 //! Concurrent cases:
-//! * *Put and put*: the newest shows; a put that has seen another always beats it, whatever the clocks say.
-//! * *Put and remove*: **the put wins**, even if the remove came later by the clock. A removal only kills what its writer
-//!   saw. An edit made on a plane is worth more than the tidying up at home.
+//! * *Put and put*: the newest wins. A put that has seen another always beats it, regardless of the clocks.
+//! * *Put and remove*: **the put wins**, even if the remove came later by the clock. A removal only kills what its writer saw.
+//!   Keeping an offline edit matters more than completing a cleanup.
 //! * *Remove and remove*: removed.
-//! * *A put for some time and another put*: the newest shows as long as it lasts, then what lost to it, if that lasts longer.
+//! * *An expiring put and another put*: the newest shows until it expires. Then the other shows, unless it has expired too.
 
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
@@ -32,7 +32,7 @@ view!(
     LwwMapView, LWW_MAP
 );
 
-/// A [`LwwMapView`] that stands alone.
+/// A standalone [`LwwMapView`].
 pub type LwwMap = Standalone<LwwMapView>;
 
 impl LwwMapView {
@@ -56,7 +56,7 @@ impl LwwMapView {
         self.put(rows, key, to_value(value).map_err(DataError::from)?)
     }
 
-    /// Sets the value of a key for some time; see [`expiry`](crate::row::expiry()). A later put without one lasts.
+    /// Sets the value of a key with a time to live; see [`expiry`](crate::row::expiry()). A later plain put does not expire.
     pub fn put_for<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -68,13 +68,13 @@ impl LwwMapView {
         rows.put(rows_of::find_row(&self.0, rows, &key.into())?, payload)
     }
 
-    /// When what [`LwwMapView::get`] shows expires, if it does, in milliseconds since 1970.
+    /// The expiry time of the value that [`LwwMapView::get`] returns, if it has one, in milliseconds since 1970.
     pub fn expires<R: ReadRows>(&self, rows: &R, key: impl Into<Value>) -> Result<Option<u64>, R::Error> {
         let row = rows_of::find_row(&self.0, rows, &key.into())?;
         Ok(rows_of::newest(&rows.entries(&row)?).and_then(|newest| expiry(row.kind(), &newest.payload)))
     }
 
-    /// Removes a key as far as the writer sees it. Nothing is written for one that is not there.
+    /// Removes the values of a key that the writer has seen. Writes nothing if the key is absent.
     pub fn remove<W: WriteRows>(&self, rows: &mut W, key: impl Into<Value>) -> Result<(), W::Error> {
         rows.remove(rows_of::find_row(&self.0, rows, &key.into())?)
     }
@@ -85,7 +85,7 @@ impl LwwMapView {
         Ok(rows_of::newest_first(&entries).next())
     }
 
-    /// The newest value of a key as typed data. A value that is no `T` is an error; see [`from_value`].
+    /// The newest value of a key as typed data. A value that is not a `T` is an error; see [`from_value`].
     pub fn get_as<T: DeserializeOwned, R: ReadRows>(
         &self,
         rows: &R,
@@ -94,7 +94,7 @@ impl LwwMapView {
         Ok(self.get(rows, key)?.map(from_value).transpose().map_err(DataError::from)?)
     }
 
-    /// The values that were put at the same time as the newest and lost, newest first.
+    /// The values that lost against a concurrent put, newest first.
     pub fn conflicts<R: ReadRows>(&self, rows: &R, key: impl Into<Value>) -> Result<Vec<Value>, R::Error> {
         let entries = rows.entries(&rows_of::find_row(&self.0, rows, &key.into())?)?;
         Ok(rows_of::conflicts(&entries))
@@ -161,7 +161,7 @@ impl LwwMap {
         self.write(|view, rows| view.remove(rows, key))
     }
 
-    /// The newest value of a key. What is too long to be a key has none.
+    /// The newest value of a key. `None` also if the key is too long.
     pub fn get(&self, key: impl Into<Value>) -> Option<Value> {
         self.view().get(self.rows(), key).unwrap_or(None)
     }
@@ -171,7 +171,7 @@ impl LwwMap {
         self.view().get_as(self.rows(), key)
     }
 
-    /// The values that were put at the same time as the newest and lost, newest first.
+    /// The values that lost against a concurrent put, newest first.
     pub fn conflicts(&self, key: impl Into<Value>) -> Vec<Value> {
         self.view().conflicts(self.rows(), key).unwrap_or_default()
     }
@@ -222,14 +222,14 @@ mod tests {
         (0..5).for_each(|n| a.put("clock", n).unwrap());
         a.remove("milk").unwrap();
         a.merge(&b);
-        assert_eq!(a.get("milk"), Some(2.into()), "the remove is later by the clock and loses all the same");
+        assert_eq!(a.get("milk"), Some(2.into()), "the remove is later by the clock and still loses");
         a.remove("milk").unwrap();
         b.merge(&a);
         assert_eq!((b.get("milk"), b.contains("milk"), b.len()), (None, false, 1));
     }
 
     #[test]
-    fn what_lost_is_kept_until_somebody_decides() {
+    fn a_conflict_is_kept_until_the_next_put() {
         let (mut a, mut b) = (LwwMap::new(A), LwwMap::new(B));
         a.put("k", "from a").unwrap();
         b.put("k", "from b").unwrap();
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_of_the_future_neither_show_nor_hide_what_decodes() {
+    fn entries_of_a_future_version_are_skipped_and_hide_no_value() {
         let mut map = LwwMap::new(A);
         map.put("old", 1).unwrap();
         let mut rows = map.rows().clone();
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn a_transaction_of_a_map_is_one_act_or_none() {
+    fn a_transaction_of_a_map_is_atomic() {
         let mut map = LwwMap::new(A);
         let failed = map.write(|view, rows| {
             view.put(rows, "a", 1)?;

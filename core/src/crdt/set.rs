@@ -1,15 +1,15 @@
 //! The observed-remove set.
 //!
-//! Problem: a set that replicas add to and remove from at once, without tombstones for what was removed.
+//! Problem: replicas add to and remove from a set concurrently, and removed elements must leave no tombstones.
 //!
 //! Idea: a row for each element, with an empty payload; the element is in the set while its row has a live entry. A
 //! removal kills the entries that its writer saw, and nothing else (Bieniusa et al., An optimized conflict-free replicated
 //! set, arXiv 1210.3368).
 //!
-//! Concurrent cases: *add and remove*, the add wins, since the remove could not kill what it had not seen. That holds for
-//! adding an element which is already there as well: it writes a new entry, so an add always costs one entry on the wire,
-//! and at rest nothing, since it replaces the old one. Ask [`OrSetView::contains`] first where that is too much. *Add and
-//! add*: one element with two live entries, until somebody adds it again.
+//! Concurrent cases: in *add and remove*, the add wins, because the remove cannot kill an entry that it has not seen. This also
+//! holds for an element that is already present, because the add writes a new entry. So an add always costs one entry on the
+//! wire, but no storage if it replaces an old entry. Check [`OrSetView::contains`] first to avoid that cost. *Add and add* gives
+//! one element with two live entries, until the next add.
 
 use core::ops::ControlFlow;
 use core::time::Duration;
@@ -24,17 +24,17 @@ view!(
     OrSetView, OR_SET
 );
 
-/// An [`OrSetView`] that stands alone.
+/// A standalone [`OrSetView`].
 pub type OrSet = Standalone<OrSetView>;
 
 impl OrSetView {
-    /// Adds an element. One that is already there is added anew, so that this add survives a concurrent removal.
+    /// Adds an element. An element that is present is written again, so that this add survives a concurrent removal.
     pub fn insert<W: WriteRows>(&self, rows: &mut W, element: impl Into<Value>) -> Result<(), W::Error> {
         rows.put(rows_of::find_row(&self.0, rows, &element.into())?, Payload::default())
     }
 
-    /// Adds an element for some time; see [`expiry`](crate::row::expiry()). Where others add it too it stays until the last of
-    /// them has expired.
+    /// Adds an element with a time to live; see [`expiry`](crate::row::expiry()). After concurrent adds, it stays until the last
+    /// of them has expired.
     pub fn insert_for<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -45,7 +45,7 @@ impl OrSetView {
         rows.put(rows_of::find_row(&self.0, rows, &element.into())?, payload)
     }
 
-    /// Removes an element as far as the writer sees it. Nothing is written for one that is not there.
+    /// Removes the adds of an element that the writer has seen. Writes nothing if the element is absent.
     pub fn remove<W: WriteRows>(&self, rows: &mut W, element: impl Into<Value>) -> Result<(), W::Error> {
         rows.remove(rows_of::find_row(&self.0, rows, &element.into())?)
     }
@@ -100,7 +100,7 @@ impl OrSet {
         self.write(|view, rows| view.remove(rows, element))
     }
 
-    /// Whether the element is there. What is too long to be an element is not.
+    /// Whether the element is present. `false` also if the element is too long.
     pub fn contains(&self, element: impl Into<Value>) -> bool {
         self.view().contains(self.rows(), element).unwrap_or(false)
     }
@@ -138,7 +138,7 @@ mod tests {
     const ME: ReplicaId = ReplicaId::from_u128(1);
 
     #[test]
-    fn an_add_of_what_is_there_survives_a_concurrent_removal() {
+    fn adding_a_present_element_survives_a_concurrent_removal() {
         let mut a = OrSet::new(ME);
         a.insert("red").unwrap();
         let mut b = a.fork(ReplicaId::from_u128(2));
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_come_in_order_and_in_ranges_and_strangers_are_left_out() {
+    fn elements_come_in_order_and_in_ranges_and_unknown_ones_are_skipped() {
         let mut set = OrSet::new(ME);
         for number in [300, -2, 5] {
             set.insert(number).unwrap();
@@ -158,7 +158,7 @@ mod tests {
         for text in ["b/1", "a", "b/2", "c"] {
             set.insert(text).unwrap();
         }
-        // An element of a version to come.
+        // An element of a future version.
         let stranger = set.view().object().row(&[0xee, 1]).unwrap();
         set.write(|_, rows| rows.put(stranger, Payload::default())).unwrap();
         let read = |keys: Keys| {
@@ -180,12 +180,12 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_an_element_is_refused_and_is_not_there() {
+    fn an_oversized_element_is_refused_and_absent() {
         let mut set = OrSet::new(ME);
         let long = "x".repeat(2000);
         assert!(matches!(set.insert(long.as_str()), Err(DataError::Value(_))));
         assert!(!set.contains(long.as_str()) && set.is_empty() && set.version_vector().is_empty());
         set.remove("absent").unwrap();
-        assert!(set.version_vector().is_empty(), "nothing was there, nothing was done");
+        assert!(set.version_vector().is_empty(), "removing an absent element writes nothing");
     }
 }

@@ -1,4 +1,4 @@
-//! What all views share: an address, ranges of keys, and the way values lie in rows.
+//! Code that all views share: addresses, key ranges, and the encoding of values in rows.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -11,7 +11,7 @@ use crate::limits::KEY_BYTES;
 use crate::row::{DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, WriteRows};
 use crate::value::{Value, ValueError, encode_element, flat};
 
-/// A view over one object. With it a type of your own gets a [`Standalone`](super::Standalone) value for nothing.
+/// A view over one object. Implement it to get a [`Standalone`](super::Standalone) value of your own type.
 pub trait View: Sized {
     /// The view of the object at `path`; see [`Object::new`] for what a path is.
     fn at(path: &str) -> Result<Self, KeyError>;
@@ -20,7 +20,7 @@ pub trait View: Sized {
     fn object(&self) -> &Object;
 }
 
-/// Declares a view: its struct, its address, and `clear`, unless it is to be `kept`.
+/// Declares a view: its struct, its address and `clear`. With `kept`, the view has no `clear`.
 macro_rules! view {
     ($(#[$doc:meta])* $name:ident, $kind:ident) => {
         $crate::crdt::view::view!($(#[$doc])* $name, $kind, kept);
@@ -69,14 +69,14 @@ pub enum Keys {
     /// All of them.
     #[default]
     All,
-    /// Those from this one on.
+    /// The keys from this one on.
     From(Value),
     /// Text that begins with this.
     Prefix(String),
 }
 
 impl Keys {
-    /// The element to begin with, and what the elements must begin with.
+    /// The first element to visit, and the prefix that all visited elements must have.
     fn bounds(&self) -> Result<(Vec<u8>, Vec<u8>), DataError> {
         Ok(match self {
             Self::All => (Vec::new(), Vec::new()),
@@ -167,14 +167,14 @@ pub(super) fn payload_of(value: &Value) -> Result<Payload, DataError> {
     Ok(payload.expect("an encoded value is within the limit of a payload"))
 }
 
-/// The payload of a row that is written now and is shown for so long.
+/// Adds an expiry time to a payload, `time_to_live` from now.
 pub(super) fn payload_for<W: WriteRows>(
     rows: &W,
     payload: &Payload,
     time_to_live: Duration,
 ) -> Result<Payload, DataError> {
     let millis = u64::try_from(time_to_live.as_millis()).unwrap_or(u64::MAX);
-    // Where clocks elsewhere are fast it is to last there, too.
+    // Use the later clock, so that the row also lasts on devices whose clocks are fast.
     let now = rows.wall_ms().max(rows.time().millis());
     let until = payload.until(now.saturating_add(millis));
     until.ok_or(DataError::Value(ValueError::TooLong))
@@ -186,7 +186,7 @@ pub(super) fn newest(entries: &[Entry]) -> Option<&Entry> {
     values.max_by_key(|entry| entry.rank())
 }
 
-/// The values of the live entries of a row, the winner first. What does not decode is skipped.
+/// The values of the live entries of a row, the winner first. Entries that do not decode are skipped.
 pub(super) fn newest_first(entries: &[Entry]) -> impl Iterator<Item = Value> {
     let mut sorted: Vec<&Entry> = entries.iter().collect();
     sorted.sort_unstable_by_key(|entry| Reverse(entry.rank()));

@@ -5,7 +5,7 @@ use core::ops::ControlFlow;
 
 use crate::derived::feed::{Cursor, Record, Retention};
 use crate::derived::index::{self, IndexSpec};
-use crate::engine::Engine;
+use crate::engine::machine::Engine;
 use crate::replica::Snapshot;
 use crate::state::Overlay;
 use crate::state::indexes::Reach;

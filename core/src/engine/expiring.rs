@@ -3,38 +3,23 @@
 use alloc::vec::Vec;
 
 use crate::boundary::{Event, Now, Output};
-use crate::derived::expiry::{self, Due};
-use crate::engine::{Engine, WriteError};
+use crate::derived::expiry;
+use crate::engine::machine::Engine;
+use crate::engine::parts::expiring::Expiring;
 use crate::id::Dot;
 use crate::index::IndexSpec;
+use crate::replica::WriteError;
 use crate::row::RowKey;
 use crate::store::{Store, StoreError};
-
-/// The timer for the next expiry.
-#[derive(Default)]
-pub(super) struct Expiring {
-    /// Expiries up to this time were reported. `None` before the first call.
-    reported: Option<u64>,
-    /// The next expiry, the version of the index that it was read from, and when to check by the monotonic clock.
-    next: Option<u64>,
-    list: Option<u64>,
-    wake: Option<u64>,
-    /// The number of consecutive checks at which the wall clock had not moved, and its time.
-    stuck: (u32, u64),
-    /// Where the next sweep goes on.
-    sweep: Option<Due>,
-    /// The index is not built, because a row is damaged or the host is closing.
-    gave_up: bool,
-}
 
 /// What one sweep has done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Swept {
     /// The rows that were removed.
     pub rows: Vec<RowKey>,
-    /// The last dot of that transaction; `None` when nothing was.
+    /// The last dot of that transaction; `None` if no row was removed.
     pub dot: Option<Dot>,
-    /// There is more to look at: call again.
+    /// More rows remain to be checked: call again.
     pub more: bool,
 }
 
@@ -78,7 +63,7 @@ impl<S: Store> Engine<S> {
             return if next.is_some() { self.emit_expired(since) } else { Ok(()) };
         };
         if wake.is_none_or(|wake| wake <= mono) {
-            // A clock that stands still is asked less and less often.
+            // Back off exponentially while the wall clock stands still.
             let times = if wake.is_some() && stuck.1 == now { stuck.0 + 1 } else { 0 };
             *stuck = (times, now);
             *wake = Some(mono.saturating_add(left.saturating_mul(1 << times.min(40))));
@@ -93,7 +78,7 @@ impl<S: Store> Engine<S> {
         if more {
             self.space.overlay.recent.reset();
         }
-        // What is next is looked up in the next round.
+        // The next round looks up the next expiry.
         (self.expiring.reported, self.expiring.list) = (Some(now), None);
         self.out.push_back(Output::Event(Event::Changed { rows, more }));
         Ok(())
@@ -104,14 +89,14 @@ impl<S: Store> Engine<S> {
         if expiry::is_complete(&self.space.overlay) {
             return Some(self.space.overlay.indexes.expiry_version);
         }
-        // A step each commit, and nothing else waits for it.
+        // Build one step for each commit. No other work waits for the index.
         if self.space.is_idle() && !self.expiring.gave_up {
             self.expiring.gave_up = self.build_index(&IndexSpec::expiry()).is_err();
         }
         None
     }
 
-    /// When to look whether a row has expired, in milliseconds of the monotonic clock.
+    /// When to check for expired rows, in milliseconds of the monotonic clock.
     pub(super) const fn expires_at(&self) -> Option<u64> {
         self.expiring.wake
     }

@@ -10,13 +10,14 @@
 //! discarded, and their messages are not relayed. The device announces the chain's head instead.
 
 use alloc::boxed::Box;
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use crate::boundary::{GossipId, Output, Push, SessionId, Verdict};
 use crate::codec::{self, BoundedBytes};
-use crate::engine::Engine;
+use crate::engine::machine::Engine;
+use crate::engine::parts::early::{PASSED, Unjudged};
 use crate::engine::presence::Topic;
 use crate::id::{Dot, ReplicaId};
 use crate::identity::{SignedHash, signed_head};
@@ -31,57 +32,10 @@ use crate::sync::unpack_alone;
 
 /// Most deltas of other devices that are passed on one by one. A longer series is a catch-up, which sync handles better.
 pub(super) const NEWS: usize = 8;
-/// Most deltas that are remembered as published by other devices.
-const PASSED: usize = 4096;
 /// Most messages in the backlog. A larger batch does not make a signature cheaper.
 const BACKLOG: usize = 256;
 /// Least milliseconds between two rounds of hellos that gossip causes.
 const ASK_PAUSE_MS: u64 = 500;
-
-/// Received gossip that is not durable yet.
-#[derive(Default)]
-pub(super) struct Early {
-    /// Deltas whose signatures are not verified yet, in the order of arrival.
-    backlog: Vec<Unjudged>,
-    /// Verified deltas whose dependencies are missing, and their size.
-    runs: BTreeMap<(ReplicaId, u64), Vec<Received>>,
-    bytes: usize,
-    /// The last dots of deltas that gossip has brought. This device need not publish them.
-    passed: BTreeSet<Dot>,
-    /// The last dots of chains that were not relayed. Each is announced when it is durable.
-    unrelayed: BTreeSet<Dot>,
-}
-
-impl Early {
-    /// Drops everything except the backlog, whose messages are owed a verdict.
-    pub(super) fn clear(&mut self) {
-        *self = Self { backlog: core::mem::take(&mut self.backlog), ..Self::default() };
-    }
-
-    fn note_passed(&mut self, dot: Dot) {
-        if self.passed.len() < PASSED {
-            self.passed.insert(dot);
-        }
-    }
-}
-
-/// A gossiped delta that waits for its verdict.
-struct Unjudged {
-    id: GossipId,
-    /// The session of the peer that published it, if the host knows that.
-    holder: Option<SessionId>,
-    received: Received,
-}
-
-impl Unjudged {
-    /// Whether `next` continues this delta's hash chain. Then a signature on `next` also covers this delta.
-    fn precedes(&self, next: &Self) -> bool {
-        let (this, next) = (&self.received, &next.received);
-        // An author could also sign a link with a lower seq. That signature would not fit the head that the chain ends in.
-        let is_adjacent = this.delta.last_seq() == next.delta.first_seq - 1;
-        this.delta.replica == next.delta.replica && is_adjacent && this.chain == next.previous
-    }
-}
 
 /// Whether only the newest signature of a chain is verified.
 ///

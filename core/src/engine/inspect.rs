@@ -3,10 +3,12 @@
 use alloc::vec::Vec;
 
 use crate::clock::{Causality, Token, VersionVector};
-use crate::engine::Engine;
+use crate::engine::machine::Engine;
 use crate::id::{DeviceKey, Dot, ReplicaId};
 use crate::inspect::history::Recent;
 use crate::inspect::pasts::{Elements, Pasts};
+use crate::limits::FLIGHT_CHANGES;
+use crate::recording::Recording;
 use crate::row::{Entry, RowKey};
 use crate::state::forks;
 use crate::store::{Store, StoreError};
@@ -128,5 +130,20 @@ impl<S: Store> Engine<S> {
     /// Whether two histories were seen under this id.
     pub fn is_forked(&self, replica: &ReplicaId) -> bool {
         self.space.heads.is_forked(replica)
+    }
+}
+
+impl<S: Store + Clone> Engine<S> {
+    /// The latest durable changes and the latest inputs, without their content. See [`crate::recording`].
+    pub fn recording(&mut self) -> Result<Recording, StoreError> {
+        let (mut recording, arrivals) =
+            self.moment()?.record(FLIGHT_CHANGES, &|delta| self.space.is_revoked(&delta.last()))?;
+        recording.happened = self.flight.all();
+        let start = recording.happened.first().map_or(0, |first| first.at);
+        for happened in &mut recording.happened {
+            happened.at = happened.at.saturating_sub(start);
+            happened.changes = arrivals.partition_point(|arrival| *arrival < happened.changes) as u64;
+        }
+        Ok(recording)
     }
 }

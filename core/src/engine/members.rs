@@ -2,9 +2,12 @@
 
 use alloc::vec::Vec;
 
-use crate::engine::{Engine, Now, Output, Reason, SessionId, WriteError, Writers, Written};
+use crate::boundary::{Now, Output, Reason, SessionId};
+use crate::engine::machine::Engine;
 use crate::id::{DeviceKey, Dot};
+use crate::replica::WriteError;
 use crate::row::RowKey;
+use crate::state::{Writers, Written};
 use crate::store::{Store, StoreError};
 
 impl<S: Store> Engine<S> {
@@ -19,7 +22,7 @@ impl<S: Store> Engine<S> {
             Ok(true) => {
                 for session in self.sessions.keys().copied().collect::<Vec<_>>() {
                     self.out.push_back(Output::Disconnect { session, reason: Reason::Removal });
-                    self.forget(session);
+                    self.end_session(session);
                 }
                 self.early.clear();
             }

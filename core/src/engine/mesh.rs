@@ -1,7 +1,7 @@
 //! Calls for a host that carries gossip on its sync streams. They keep the cost of a write proportional to the number of devices.
 
 use crate::boundary::{GossipId, Now, SessionId};
-use crate::engine::Engine;
+use crate::engine::machine::Engine;
 use crate::id::{Dot, Root};
 use crate::store::Store;
 

@@ -1,8 +1,8 @@
-//! Does again what a [recording](crate::recording) says, in an empty engine, and says where the two part.
+//! Replays a [recording](crate::recording) in an empty engine, and reports where the two diverge.
 //!
-//! Changes go the way of what a peer's log replays, through the same checks and the same merge, in the recorded order, and a
-//! commit is made wherever one was. Keys, payloads and signatures are made up: nothing that is decided here looks at them, and
-//! the identity of this engine believes everybody.
+//! Changes pass the same checks and the same merge as deltas from a peer's log. They keep the recorded order and the recorded
+//! commit boundaries. Keys, payloads and signatures are synthetic. No merge decision depends on them, and this engine's identity
+//! accepts every signature.
 
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
@@ -14,7 +14,7 @@ use core::fmt;
 use crate::boundary::{Config, Event, Input, Now, Output, Push};
 use crate::clock::Timestamp;
 use crate::codec::BoundedVec;
-use crate::engine::Engine;
+use crate::engine::machine::Engine;
 use crate::id::{DeviceKey, Dot, Nonce, ReplicaId, Signature, SpaceId};
 use crate::identity::Identity;
 use crate::recording::{RECORDING_FORMAT, Recorded, Recording, What};
@@ -22,15 +22,15 @@ use crate::row::{Delta, Deps, Kind, Object, Payload, Put, Runs, chain_start};
 use crate::state::{Applied, Received};
 use crate::store::MemoryStore;
 
-/// The space of the replay. An open one, like none that there is.
+/// The space of the replay: an open space with a made-up id.
 const SPACE: SpaceId = SpaceId([7; 32]);
 
-/// Where a recording and its replay part.
+/// Where a replay diverges from its recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Divergence {
-    /// At which change, counted from 0; `None` for what shows only in the end.
+    /// The index of the change, from 0; `None` if the difference shows only at the end.
     pub change: Option<usize>,
-    /// What is wrong, in words.
+    /// A description of the difference.
     pub what: String,
 }
 
@@ -43,7 +43,7 @@ impl fmt::Display for Divergence {
     }
 }
 
-/// Believes everybody.
+/// An identity that accepts every signature.
 struct Anybody;
 
 impl Identity for Anybody {
@@ -60,10 +60,10 @@ impl Identity for Anybody {
     }
 }
 
-/// Replays a recording, and calls `tell` with each change before it is done.
+/// Replays a recording, and calls `tell` with each change before it is applied.
 ///
 /// # Errors
-/// The first place where the rules lead elsewhere than what is recorded.
+/// The first place where the replay differs from the recording.
 pub fn replay(recording: &Recording, tell: &mut dyn FnMut(usize, &Recorded)) -> Result<(), Divergence> {
     let at_end = |what: String| Divergence { change: None, what };
     if recording.recording != RECORDING_FORMAT {
@@ -76,7 +76,7 @@ pub fn replay(recording: &Recording, tell: &mut dyn FnMut(usize, &Recorded)) -> 
     let mut engine = engine.map_err(|error| at_end(error.to_string()))?;
     let mut done = 0;
     let saved = recording.happened.iter().filter(|happened| happened.what == What::Saved);
-    // What is not recorded of commits is made one by one.
+    // The changes after the last recorded commit form one more commit.
     let ends = saved
         .map(|happened| usize::try_from(happened.changes).unwrap_or(usize::MAX))
         .chain([recording.changes.len()]);
@@ -96,7 +96,7 @@ fn replica(number: u32) -> ReplicaId {
     ReplicaId::from_u128(u128::from(number) + 1)
 }
 
-/// A change with made-up keys that sort like the recorded ones, and payloads of nothing.
+/// Builds the delta of a change, with synthetic keys that sort like the recorded ones, and empty payloads.
 fn delta(rows: &[u8], change: &Recorded) -> Result<Delta, String> {
     let Recorded { by, seq, len, time, saw, puts, kills } = change;
     let put = |(offset, row): &(u32, u32)| {
@@ -117,7 +117,7 @@ fn delta(rows: &[u8], change: &Recorded) -> Result<Delta, String> {
 }
 
 impl Engine<MemoryStore> {
-    /// Takes a change in as if a peer had replayed its log.
+    /// Applies a change as if it came from a peer's log.
     fn take_recorded(&mut self, delta: Delta) -> Result<(), String> {
         let now = Now { mono_ms: 0, wall_ms: delta.timestamp().millis() };
         let (replica, bytes) = (delta.replica, delta.encode());
@@ -143,7 +143,7 @@ impl Engine<MemoryStore> {
         }
     }
 
-    /// Makes durable what was taken in.
+    /// Commits the applied changes.
     fn save_recorded(&mut self) -> Result<(), String> {
         while let Some(output) = self.poll_output() {
             match output {
@@ -161,7 +161,7 @@ impl Engine<MemoryStore> {
         Ok(())
     }
 
-    /// Whether this is where the recorded store stands.
+    /// Checks that the replayed state equals the recorded one.
     fn compare_recorded(&mut self, recording: &Recording) -> Result<(), String> {
         let vector = self.version_vector();
         for (number, seq) in (0..).zip(&recording.vector) {
@@ -190,7 +190,7 @@ impl Engine<MemoryStore> {
     }
 }
 
-/// What is wrong with a dot that is live in one of the two only.
+/// Describes a dot that is live only in the recording, or only in the replay.
 fn told(recording: &Recording, dot: &Dot, is_there: bool) -> String {
     let has = |(by, first, last): &(u32, u64, u64)| {
         replica(*by) == dot.replica && (*first..=*last).contains(&dot.seq)

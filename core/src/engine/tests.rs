@@ -7,14 +7,15 @@ use alloc::vec::Vec;
 
 use super::*;
 use crate::boundary::Verdict;
+use crate::clock::VersionVector;
 use crate::codec::{self, BoundedVec};
-use crate::id::{Chain, SpaceId};
-use crate::identity::Ed25519;
+use crate::id::{Chain, Dot, Root, SpaceId};
+use crate::identity::{Ed25519, Identity};
 use crate::replica::WriteError;
-use crate::row::{Kind, Object, Payload, ReadRows, WriteRows};
+use crate::row::{Entry, Kind, Object, Payload, ReadRows, WriteRows};
 use crate::state::{Applied, Head, Received};
 use crate::store::log::LogRecord;
-use crate::store::{self, Commit, MemoryStore, Store};
+use crate::store::{self, Commit, MemoryStore, Store, StoreError};
 use crate::sync::frame::{self, Table};
 use crate::sync::message::{HelloVector, Message, Previous, VectorEntry, YouWere};
 

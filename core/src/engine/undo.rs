@@ -5,9 +5,11 @@ use alloc::vec::Vec;
 use crate::boundary::Now;
 use crate::crdt::take_back;
 use crate::derived::undo::Direction;
-use crate::engine::{Engine, Transaction, Undone, WriteError};
+use crate::engine::machine::Engine;
 use crate::id::Dot;
+use crate::replica::{Transaction, WriteError};
 use crate::row::RowKey;
+use crate::row::Undone;
 use crate::store::{Store, StoreError};
 
 /// Reverts the edits of text in one undo step, and adds the outcome to the counts.

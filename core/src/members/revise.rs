@@ -60,7 +60,7 @@ impl Members {
         self.say(removals, identity)
     }
 
-    /// A removal that replaces the one in its place.
+    /// A removal that replaces the one in its slot.
     fn stamped(&self, by: RecordId, of: RecordId, ends: &Ended, now_ms: u64) -> Result<Body, Refused> {
         let rival = self.rival(&Body::Removal { by, of, ends: Ended::default() });
         let time = rival.map_or(0, |rival| made_at(&self.records[&rival].body).saturating_add(1)).max(now_ms);

@@ -1,7 +1,7 @@
 //! One replica of a space: local reads and writes, remote deltas, and commits.
 //!
 //! [`Space`] holds the [parts](crate::state) of the state. Its methods are the operations that involve several parts. This
-//! folder has the basic ones. The modules `fork`, `membership`, `snapshot` and `history` add the others on top.
+//! folder has the basic ones. The modules `fork`, `membership`, `snapshot` and `inspect` add the others on top.
 
 mod commit;
 mod errors;

@@ -1,4 +1,4 @@
-//! How views read and write rows, wherever the rows lie: in memory, in an engine, in a transaction being written.
+//! The traits through which views read and write rows: in memory, in an engine, or in a transaction.
 
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
@@ -16,7 +16,7 @@ use crate::id::{Dot, ReplicaId};
 use crate::row::{DeltaError, Entry, Object, Payload, RowKey};
 use crate::value::ValueError;
 
-/// A write that cannot be made, or a read that cannot be asked for. Nothing was changed.
+/// An invalid read or write. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Error)]
 pub enum DataError {
     /// The path or element cannot be a key.
@@ -28,28 +28,28 @@ pub enum DataError {
     /// A counter would pass the largest total that it can hold.
     #[error("the counter cannot go that far: a replica's own total ends at 2^64 - 1")]
     CounterFull,
-    /// A bounded counter has rights enough elsewhere, or nowhere.
+    /// This replica has too few rights in a bounded counter. Other replicas may have enough.
     #[error("{}", no_rights(*wanted, *here, *value))]
     NoRights {
-        /// How much was to be taken or given.
+        /// The amount to take or give.
         wanted: u64,
         /// How much this replica may take or give.
         here: i64,
-        /// What the whole counter has, as far as is known here.
+        /// The value of the whole counter, as known to this replica.
         value: i64,
     },
     /// A list has no such item.
-    #[error("the list has no such item: somebody may have removed it")]
+    #[error("the list has no such item: it may have been removed")]
     NoItem,
-    /// A list is shorter.
+    /// An index is beyond the end of a list.
     #[error("there is no place {index} in the list: it has {length} items")]
     OutOfList {
-        /// What was asked for.
+        /// The requested index.
         index: usize,
         /// How many items there are.
         length: usize,
     },
-    /// A document cannot be changed or read like this.
+    /// An operation on a document is invalid.
     #[error("{0}")]
     Document(Box<str>),
     /// The transaction is too large.
@@ -64,14 +64,14 @@ fn no_rights(wanted: u64, here: i64, value: i64) -> String {
         );
     }
     format!(
-        "the counter stands at {value}, and this device may take or give {here} of that, not {wanted}: sync, and ask whoever \
-         has the others for a transfer"
+        "the counter stands at {value}, and this device may take or give {here} of that, not {wanted}: sync, and ask a device \
+         with more rights for a transfer"
     )
 }
 
 /// Live entries, by row. Reads that one borrow makes see one state.
 pub trait ReadRows {
-    /// What can go wrong: nothing but [`DataError`] in memory, the store's errors elsewhere.
+    /// [`DataError`] for rows in memory. Other implementations add the errors of their store.
     type Error: From<DataError>;
 
     /// The live entries of a row in dot order; more than one only after concurrent writes.
@@ -85,8 +85,8 @@ pub trait ReadRows {
     /// Visits the live rows of an object from element `from` on, in key order, until the visitor breaks.
     fn scan(&self, object: &Object, from: &[u8], visit: VisitRows<'_>) -> Result<(), Self::Error>;
 
-    /// A number for what is read, if one is kept: while it stays, so does every row. It means something only to whoever gave
-    /// it, an engine since it was opened.
+    /// A version number of the rows, if the implementation keeps one. While it is unchanged, so is every row. It is comparable
+    /// only within one source, such as one engine since it was opened.
     fn state(&self) -> Option<u64> {
         None
     }
@@ -105,23 +105,23 @@ pub trait WriteRows: ReadRows {
     /// The replica that writes.
     fn author(&self) -> ReplicaId;
 
-    /// When it writes: no later than its entries will say, and later than all that it can see.
+    /// The time of the transaction. It is no later than the timestamps of its entries, and later than all that it can see.
     fn time(&self) -> Timestamp;
 
-    /// The clock on the wall, in milliseconds since 1970, by which reads tell what has expired. The time of a transaction may lie
-    /// before it, if it joins others, and after it, if clocks elsewhere are fast.
+    /// The wall clock in milliseconds since 1970, by which reads detect expiry. [`WriteRows::time`] may be earlier if the
+    /// transaction joins others in a delta, and later if the clocks of other devices are fast.
     fn wall_ms(&self) -> u64 {
         self.time().millis()
     }
 
-    /// A name that nobody else gives: a dot of the author, burnt by this transaction if it writes anything at all. It need
-    /// not be that of any entry.
+    /// A globally unique name: a dot of the author, which the transaction uses up if it writes anything. The dot need not belong
+    /// to an entry.
     fn fresh(&mut self) -> Dot;
 
-    /// Replaces the row: kills what is live in it and puts `payload`.
+    /// Replaces the row: kills its live entries and puts `payload`.
     fn put(&mut self, key: RowKey, payload: Payload) -> Result<(), Self::Error>;
 
-    /// Kills what is live in the row. Nothing happens when nothing is.
+    /// Kills the live entries of the row. Does nothing if there are none.
     fn remove(&mut self, key: RowKey) -> Result<(), Self::Error>;
 
     /// Reports an edit of a document to the undo history, if there is one. `typing` names an edit of text; other edits
@@ -129,12 +129,12 @@ pub trait WriteRows: ReadRows {
     fn note_edit(&mut self, _typing: Option<RowKey>) {}
 }
 
-/// What a transaction writes: the new payload of each row, or none for a row that goes; and how many fresh names it gave.
+/// The writes of a transaction, and the number of fresh names that it used.
 #[derive(Clone, Debug, Default)]
 pub struct Writes {
-    /// By row.
+    /// The new payload of each row; `None` for a removal.
     pub rows: BTreeMap<RowKey, Option<Payload>>,
-    /// At least so many dots are burnt.
+    /// The minimum number of dots that the transaction uses.
     pub names: u64,
 }
 
@@ -150,8 +150,8 @@ impl<const N: usize> From<[(RowKey, Option<Payload>); N]> for Writes {
     }
 }
 
-/// Visits what a scan visits, under rows that are written and not committed: those take the place of what is below, and
-/// one that goes is not visited. `later` is how a row compares with those that are visited before it.
+/// Merges uncommitted writes into a scan. A written row replaces the scanned one, and a removed row is skipped. `later` is how a
+/// row compares with the rows that are visited before it.
 pub(crate) fn scan_under<'a, E>(
     scan: impl FnOnce(VisitRows<'_>) -> Result<(), E>,
     written: impl Iterator<Item = (&'a RowKey, Option<Entry>)>,

@@ -1,7 +1,7 @@
-//! What a transaction did to rows, kept so that it can be taken back.
+//! The record of a transaction that undo needs.
 //!
-//! An act names what it wrote and says what was there before. What it wrote is named by dot and time: the dot alone may come
-//! to mean another write where two stores write under one id.
+//! An act identifies the entries that it wrote, and holds the entries that it replaced. An entry is identified by dot and
+//! timestamp, because after a fork the dot alone may mean another write.
 
 use alloc::vec::Vec;
 use core::cmp::Reverse;
@@ -12,7 +12,7 @@ use crate::clock::Timestamp;
 use crate::id::Dot;
 use crate::row::{Entry, Kind, Payload, RowKey};
 
-/// Which entry of a row: its dot, and when it was written.
+/// Identifies an entry of a row by its dot and timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Name {
     pub(crate) dot: Dot,
@@ -36,11 +36,11 @@ pub(crate) struct Was {
     pub(crate) payload: Payload,
 }
 
-/// An entry that it wrote.
+/// An entry that a transaction wrote.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wrote {
     pub(crate) name: Name,
-    /// What it says, where that is a running total: the difference is what is taken back then.
+    /// The payload, if it is a running total. Undo then subtracts the difference.
     pub(crate) total: Option<Payload>,
 }
 
@@ -48,9 +48,9 @@ pub(crate) struct Wrote {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Did {
     pub(crate) key: RowKey,
-    /// What was live there, the newest first.
+    /// The entries that were live before, newest first.
     pub(crate) before: Vec<Was>,
-    /// Nothing when it removed the row.
+    /// `None` if the transaction removed the row.
     pub(crate) wrote: Option<Wrote>,
 }
 
@@ -67,7 +67,7 @@ impl Did {
         self.key.kind() == Kind::DOCUMENT
     }
 
-    /// What all edits of one text have in common.
+    /// The key prefix that all edits of one text share.
     pub(crate) fn text(&self) -> Option<&[u8]> {
         let (text, _hash) = self.key.as_bytes().split_last_chunk::<32>()?;
         self.is_typing().then_some(text)
@@ -88,18 +88,18 @@ pub(crate) struct Act {
     /// Its last dot.
     pub(crate) dot: Dot,
     pub(crate) rows: Vec<Did>,
-    /// Rows that it changed and that are not listed, since nothing takes them back.
+    /// The number of changed rows that are not listed, because they cannot be undone.
     pub(crate) kept: u64,
 }
 
-/// What became of a transaction that was to be taken back, or done again: its rows, counted.
+/// The result of an undo or redo, as counts of rows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Undone {
-    /// Rows that are as they were before, and counters and texts that were turned back.
+    /// Rows that were restored, and counters and texts that were reverted.
     pub rows: u64,
-    /// Rows that were left alone since somebody has written there.
+    /// Rows that were left unchanged, because another write has changed them since.
     pub left: u64,
-    /// Rows that are not taken back: changes of a document other than text, keys of acts that are done once, what a grow-only counter
-    /// has counted, rights that were given away or are spent.
+    /// Rows that cannot be undone: document changes other than text, idempotency keys, increments of a grow-only counter, and
+    /// rights that were transferred or spent.
     pub fixed: u64,
 }

@@ -1,29 +1,29 @@
-//! Rows that name their writer, when the writer gets a new id.
+//! Moving rows that contain their writer's replica id, when the writer gets a new id.
 
 use crate::id::ReplicaId;
 use crate::row::{Payload, RowKey};
 
-/// What a row says of the replica that its element names.
+/// What a row holds about the replica in its element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Named {
-    /// All that the replica has counted.
+    /// The running total of the replica.
     Total,
-    /// So much of that is taken back.
+    /// The part of that total that was reset.
     Note,
 }
 
-/// What a data type whose rows name replicas does when own writes that nobody has seen get a new id: what others know
-/// stays in the old row, and the new row holds what came after.
+/// How a data type with per-replica rows moves unpublished local writes to a new replica id. The old row keeps the part that
+/// other replicas know, and the new row holds the rest.
 pub trait Carry: Sync {
-    /// Whom a row names, and as what.
+    /// The replica that a row is about, and what the row holds.
     fn named(&self, key: &RowKey) -> Option<(ReplicaId, Named)>;
 
-    /// The row that says this of another replica.
+    /// The key of the corresponding row for another replica.
     fn row_of(&self, key: &RowKey, replica: &ReplicaId, named: Named) -> Option<RowKey>;
 
-    /// A total without the largest of what stays behind.
+    /// `total` minus the largest of the totals that stay in the old row.
     fn less(&self, key: &RowKey, total: &Payload, stays: &[Payload]) -> Option<Payload>;
 
-    /// A note of no more than a total.
+    /// `note`, capped at `total`.
     fn at_most(&self, key: &RowKey, note: &Payload, total: &Payload) -> Option<Payload>;
 }

@@ -1,7 +1,7 @@
-//! Deltas: what one transaction did, as one unit of causality, transport and visibility.
+//! Deltas: the unit of causality, transport and visibility of writes.
 //!
-//! Canonical bytes (postcard; hashed into the chain, stored in the log, never sent in another form that cannot be turned
-//! back into exactly these):
+//! The canonical bytes are postcard. They are hashed into the chain and stored in the log. Every wire form converts back to
+//! exactly these bytes:
 //!
 //! | field | bytes |
 //! |---|---|
@@ -12,7 +12,7 @@
 //! | puts | count, then (offset, row key, payload), by rising offset |
 //! | kills | count, then (replica, runs), by rising replica |
 //!
-//! Every transaction burns at least one dot, removals too: else two replicas could have equal vectors and different data
+//! Every transaction uses at least one dot, even a removal. Otherwise two replicas could have equal vectors and different data
 //! (Yjs issue 374 is that mistake).
 
 use alloc::collections::BTreeSet;
@@ -41,7 +41,7 @@ pub struct Put {
     pub offset: u32,
     /// The row.
     pub key: RowKey,
-    /// What the row holds from now on.
+    /// The new content of the row.
     pub payload: Payload,
 }
 
@@ -71,28 +71,28 @@ pub struct Delta {
     pub replica: ReplicaId,
     /// Its first dot.
     pub first_seq: u64,
-    /// How many dots it burns.
+    /// How many dots it uses.
     pub len: u64,
     #[serde(with = "postcard::fixint::le")]
     timestamp: u64,
-    /// The author's past.
+    /// Its causal dependencies.
     pub deps: Deps,
     /// New live entries.
     pub puts: BoundedVec<Put, DELTA_PUTS>,
-    /// Dots that die.
+    /// The dots that it kills.
     pub kills: DotRuns,
 }
 
-/// Why a delta is not one. Nothing was changed.
+/// Why a delta is invalid. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum DeltaError {
     /// More puts, kills or bytes than [`crate::limits`] allows.
     #[error("the transaction is too large: at most {DELTA_PUTS} rows and {DELTA_BYTES} bytes; split it")]
     TooLarge,
-    /// Numbers that cannot be: no dots, offsets out of order, a dependency on its own future.
+    /// The delta is inconsistent. For example, it has no dots, has offsets out of order, or depends on its own future.
     #[error("the delta contradicts itself")]
     Contradiction,
-    /// The bytes are no canonical delta.
+    /// The bytes are not a canonical delta.
     #[error(transparent)]
     Codec(#[from] CodecError),
 }
@@ -145,7 +145,7 @@ impl Delta {
         codec::append(&self.kills, bytes)
     }
 
-    /// The dot that names it: its last.
+    /// Its last dot, which identifies it.
     pub const fn last(&self) -> Dot {
         Dot::new(self.replica, self.last_seq())
     }
@@ -168,7 +168,7 @@ impl Delta {
         })
     }
 
-    /// The rows that it puts something into, with the dots of that.
+    /// The dot and the row of each put.
     pub(crate) fn put_rows(&self) -> impl Iterator<Item = (Dot, &RowKey)> {
         self.puts.iter().map(|put| (Dot::new(self.replica, self.first_seq + u64::from(put.offset)), &put.key))
     }
@@ -184,7 +184,7 @@ impl Delta {
         chain_after(space, &self.replica, previous, bytes)
     }
 
-    /// What a delta may mean, whoever sent it.
+    /// Checks the limits and invariants of every delta, local or remote.
     fn check(&self) -> Result<(), DeltaError> {
         if self.len > DELTA_DOTS || self.kills.run_count() > DELTA_KILL_RUNS {
             return Err(DeltaError::TooLarge);
@@ -204,7 +204,7 @@ impl Delta {
         if sound { Ok(()) } else { Err(DeltaError::Contradiction) }
     }
 
-    /// What was written over within a transaction leaves nothing behind. A row with thousands of entries would be slow for everybody.
+    /// A write that is overwritten within a transaction leaves no put. A row with thousands of entries would slow every replica.
     fn puts_each_row_once(&self) -> bool {
         if self.puts.windows(2).all(|pair| pair[0].key < pair[1].key) {
             return true;
@@ -219,7 +219,7 @@ impl Delta {
         rows.len() == self.puts.len()
     }
 
-    /// Whether a dot can lie in this delta's past: it is another's, or an earlier one of its author.
+    /// Whether this delta can depend on a dot: the dot is of another replica, or an earlier one of its author.
     fn is_past(&self, replica: ReplicaId, seq: u64) -> bool {
         replica != self.replica || seq < self.first_seq
     }
@@ -372,9 +372,9 @@ mod tests {
     }
 
     #[test]
-    fn absurd_deltas_are_refused() {
+    fn invalid_deltas_are_refused() {
         use DeltaError::{Contradiction, TooLarge};
-        assert_eq!(delta(1, 0, &[], &[], &[]), Err(Contradiction), "burns no dot");
+        assert_eq!(delta(1, 0, &[], &[], &[]), Err(Contradiction), "uses no dot");
         assert_eq!(delta(0, 1, &[], &[], &[]), Err(Contradiction), "seq 0");
         assert_eq!(delta(u64::MAX, 1, &[], &[], &[]), Err(Contradiction), "past the last seq");
         assert_eq!(delta(1, 1, &[1], &[], &[]), Err(Contradiction), "offset beyond its dots");

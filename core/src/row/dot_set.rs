@@ -1,9 +1,9 @@
-//! Sets of dots that may be large and full of holes: what is live at a peer in a bulk, what is dead there.
+//! Large, fragmented sets of dots, such as the live and the dead dots of a peer in a bulk sync.
 //!
-//! Problem: of ten million dots every second one may be dead. As runs that is 16 bytes for each that is alive, or 80 MB.
-//! Idea: seqs that stand close together but not in a row go into compressed bitmaps (Chambi, Lemire, Kaser and Godin, *Better
-//! bitmap performance with Roaring bitmaps*, 2016), at most 8 KiB for 65,536 seqs. Long runs stay runs: they are small for
-//! what they hold, and a peer may claim one of 2^63 seqs, which no bitmap takes.
+//! Problem: every second one of ten million dots may be dead. Runs then cost 16 bytes for each live dot, or 80 MB. Idea: short
+//! runs go into compressed bitmaps (Chambi, Lemire, Kaser and Godin, *Better bitmap performance with Roaring bitmaps*, 2016), at
+//! most 8 KiB for 65,536 seqs. Long runs stay runs. They are compact, and a peer may claim a run of 2^63 seqs, which no bitmap
+//! can hold.
 
 use alloc::collections::BTreeMap;
 
@@ -12,10 +12,10 @@ use roaring::RoaringTreemap;
 use crate::id::{Dot, ReplicaId};
 use crate::row::{DotRuns, Runs};
 
-/// From so many seqs on a run is long: 16 bytes for it are less than the bits of a bitmap.
+/// A run with more seqs than this is long. Its 16 bytes are less than its bits in a bitmap.
 const LONG: u64 = 256;
 
-/// See the module page. What is inserted must not be in it yet.
+/// See the module page. Inserted dots must not be in the set yet.
 #[derive(Clone, Debug, Default)]
 pub struct DotSet(BTreeMap<ReplicaId, Seqs>);
 
@@ -41,7 +41,7 @@ impl DotSet {
         self.0.entry(dot.replica).or_default().short.insert(dot.seq);
     }
 
-    /// Takes out a dot that was added by itself.
+    /// Removes a dot that was added by [`DotSet::insert`].
     pub fn remove(&mut self, dot: &Dot) {
         if let Some(seqs) = self.0.get_mut(&dot.replica) {
             seqs.short.remove(dot.seq);
@@ -61,7 +61,7 @@ impl DotSet {
         seqs.is_some_and(|seqs| seqs.short.contains(dot.seq) || seqs.long.contains(dot.seq))
     }
 
-    /// How many dots it holds, of each replica those above a seq.
+    /// Counts the dots that are above `seq` of their replica.
     pub fn len_above(&self, seq: impl Fn(&ReplicaId) -> u64) -> u64 {
         let above = |(replica, seqs): (&ReplicaId, &Seqs)| {
             let known = seq(replica);
@@ -72,7 +72,7 @@ impl DotSet {
         self.0.iter().map(above).fold(0, u64::saturating_add)
     }
 
-    /// All of it as `(replica, first, last)`: by replica the long runs, then the others, each ascending.
+    /// All runs as `(replica, first, last)`. For each replica the long runs come first, then the short ones, each ascending.
     pub fn runs(&self) -> impl Iterator<Item = (ReplicaId, u64, u64)> + '_ {
         self.0.iter().flat_map(|(replica, seqs)| {
             let runs = seqs.long.iter().chain(short_runs(&seqs.short));
@@ -114,8 +114,8 @@ mod tests {
     const REPLICA: ReplicaId = ReplicaId::from_u128(1);
 
     properties! {
-        /// Gaps and lengths on both sides of what is long.
-        fn it_is_the_set_of_its_dots(parts: Vec<(u8, u16)>, known: u16) -> bool {
+        /// Generates both short and long runs.
+        fn a_dot_set_matches_a_plain_set(parts: Vec<(u8, u16)>, known: u16) -> bool {
             let (mut set, mut dots, mut next) = (DotSet::default(), BTreeSet::new(), 1);
             for (gap, len) in parts {
                 let first = next + u64::from(gap);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_taken_out_is_gone() {
+    fn a_removed_dot_is_gone() {
         let dots = [1, 2, 3].map(|seq| Dot::new(REPLICA, seq));
         let mut set = DotSet::default();
         dots.into_iter().for_each(|dot| set.insert(dot));

@@ -1,4 +1,4 @@
-//! Entries: one write of one row, named by its dot, vouched for by its own hash.
+//! Entries: one write of one row, identified by its dot and checked by its hash.
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -69,14 +69,14 @@ impl<'de> Deserialize<'de> for Payload {
 /// One live write of a row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// The act that wrote it.
+    /// The id of the write.
     pub dot: Dot,
-    /// When, by the writer's hybrid clock. Breaks ties among concurrent entries of a row.
+    /// The time by the writer's hybrid clock. It orders concurrent entries of a row.
     #[serde(with = "postcard::fixint::le")]
     timestamp: u64,
-    /// What it says.
+    /// The content.
     pub payload: Payload,
-    /// Hash over the row key and all of the above; what the tree is made of.
+    /// The hash of the row key and all fields above. The hash tree is built from these.
     pub hash: ContentHash,
 }
 
@@ -112,7 +112,7 @@ impl Entry {
         (self.timestamp(), self.dot)
     }
 
-    /// Whether it is what its hash says, as an entry of row `key`. False for damaged storage.
+    /// Whether the entry matches its hash, as an entry of row `key`. False for damaged storage.
     pub fn is_intact(&self, key: &RowKey) -> bool {
         self.hash == content_hash(key, &self.dot, self.timestamp(), &self.payload)
     }

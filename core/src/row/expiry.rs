@@ -1,16 +1,16 @@
 //! Rows with a time to live.
 //!
-//! Problem: a lock, a code, a typing mark, a cache: rows that should be gone at some time, on devices that are away then and
-//! with clocks that differ. A store that drops a row by its own clock no longer holds what the others hold.
+//! Problem: some rows must disappear at a given time, such as a lock, a code, a typing mark or a cache. Devices may be offline
+//! then, and their clocks differ. A store that drops a row by its own clock diverges from the others.
 //!
-//! Idea: the time is part of what is written, so all hold the same bytes and the same root. *Readers* leave out what has
-//! expired, by the clock of their device. Its *author*, or a hub, removes it an hour later by an ordinary transaction, so that
-//! it costs nobody anything any more; until then whoever has a slow clock can still see it, and whoever was away still hears
-//! of it. Where a row was put anew meanwhile there is nothing to remove.
+//! Idea: the expiry time is part of the payload, so all replicas hold the same bytes and the same root. *Readers* skip expired
+//! entries, by the clock of their device. The *author*, or a hub, removes the row an hour later in an ordinary transaction, which
+//! frees its storage. Until then a device with a slow clock can still read the row, and a device that was offline still receives
+//! it. A row that was overwritten since is not removed.
 //!
 //! | bytes | |
 //! |---|---|
-//! | `e0` | no value begins so: versions that know of no expiry take it for a value of a version to come, and show none |
+//! | `e0` | no value begins with this byte: versions without expiry treat it as a value of a future version, and hide it |
 //! | 8, big endian | milliseconds since 1970 |
 //! | the rest | what the row holds until then |
 
@@ -25,14 +25,14 @@ pub(crate) const MARK: u8 = 0xe0;
 const HEAD_BYTES: usize = 9;
 
 impl Kind {
-    /// Whether rows of this kind may have a time to live: those that hold values, a whole one each.
+    /// Whether rows of this kind may have a time to live. Those are the kinds whose rows each hold one whole value.
     pub const fn may_expire(self) -> bool {
         matches!(self, Self::OR_SET | Self::LWW_MAP | Self::LWW_REGISTER | Self::QUEUE)
     }
 }
 
 impl Payload {
-    /// The same until a time, in milliseconds since 1970. `None` when that is too long for a payload.
+    /// The same value with an expiry time, in milliseconds since 1970. `None` if the result is too long for a payload.
     pub fn until(&self, millis: u64) -> Option<Self> {
         let mut bytes = Vec::with_capacity(HEAD_BYTES + self.len());
         bytes.push(MARK);
@@ -41,13 +41,13 @@ impl Payload {
         Self::new(bytes)
     }
 
-    /// What the row holds, without the time that it may have to live.
+    /// The payload without its expiry time.
     pub fn value(&self) -> &[u8] {
         if self.first() == Some(&MARK) { self.get(HEAD_BYTES..).unwrap_or_default() } else { self }
     }
 }
 
-/// When what a row of this kind holds expires, if it does, in milliseconds since 1970.
+/// The expiry time of a payload of this kind, if it has one, in milliseconds since 1970.
 pub fn expiry(kind: Kind, bytes: &Payload) -> Option<u64> {
     let expires = bytes.first() == Some(&MARK) && bytes.len() >= HEAD_BYTES && kind.may_expire();
     expires.then(|| u64::from_be_bytes(cut(&bytes[1..])))
@@ -58,7 +58,7 @@ pub(crate) fn is_expired(key: &RowKey, entry: &Entry, now: u64) -> bool {
     expiry(key.kind(), &entry.payload).is_some_and(|millis| millis <= now)
 }
 
-/// Calls `show` with those entries of a row that have not expired, unless that is none.
+/// Calls `show` with the unexpired entries of a row. Returns `None` if all entries have expired.
 pub(crate) fn show_lasting<T>(
     key: &RowKey,
     entries: &[Entry],
@@ -87,7 +87,7 @@ mod tests {
     }
 
     properties! {
-        fn a_payload_keeps_what_it_holds_until_the_time_that_was_said_last(bytes: Vec<u8>, first: u64, then: u64) -> bool {
+        fn a_payload_keeps_its_value_and_its_last_expiry_time(bytes: Vec<u8>, first: u64, then: u64) -> bool {
             let held = Payload::new(bytes).unwrap();
             let key = Object::new(Kind::LWW_MAP, "a").unwrap().row(b"x").unwrap();
             let until = held.until(first).unwrap().until(then).unwrap();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn no_value_begins_like_what_expires_and_nothing_of_other_kinds_does() {
+    fn the_expiry_mark_begins_no_value_and_applies_only_to_some_kinds() {
         assert!(Value::decode(&[MARK]).is_err());
         let payload = Payload::new(&b"x"[..]).unwrap().until(5).unwrap();
         for kind in 0..=u8::MAX {
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_are_left_out_from_their_time_on_each_by_itself() {
+    fn each_entry_expires_at_its_own_time() {
         let key = Object::new(Kind::OR_SET, "a").unwrap().row(b"").unwrap();
         let [one, two] =
             [(1, 5), (2, 9)].map(|(seq, at)| entry(&key, seq, Payload::default().until(at).unwrap()));

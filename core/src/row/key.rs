@@ -1,11 +1,11 @@
-//! Row keys: order-preserving bytes that say what a row belongs to.
+//! Row keys: order-preserving bytes that identify the object and the element of a row.
 //!
 //! | bytes | meaning |
 //! |---|---|
 //! | 1 | kind of the object: each kind is a namespace of its own |
 //! | n | object path, UTF-8, names joined by `/`, no NUL |
 //! | 1 | 0 |
-//! | rest | element: what the view makes of it, possibly empty |
+//! | rest | element: defined by the view, possibly empty |
 //!
 //! All rows of an object share a prefix that no other object's rows have, and sort by element.
 
@@ -21,7 +21,7 @@ use crate::error::KeyError;
 use crate::limits::{KEY_BYTES, PATH_DEPTH};
 use crate::row::Bytes;
 
-/// What kind of object a row belongs to. Kinds that this version does not know are stored and relayed all the same.
+/// The data type of an object. Rows of kinds that this version does not know are still stored and relayed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Kind(pub u8);
 
@@ -44,7 +44,7 @@ impl Kind {
     pub const LIST: Self = Self(8);
     /// [`crate::crdt::Log`].
     pub const LOG: Self = Self(9);
-    /// An Automerge document; core knows what it holds with the feature `document`.
+    /// An Automerge document. Reading its content needs the feature `document`.
     pub const DOCUMENT: Self = Self(10);
     /// [`crate::crdt::OnceView`].
     pub const ONCE: Self = Self(12);
@@ -53,7 +53,7 @@ impl Kind {
     /// [`crate::crdt::Queue`].
     pub const QUEUE: Self = Self(13);
 
-    /// The kinds that this version knows, and what people call them.
+    /// The kinds that this version knows, with their display names.
     pub const KNOWN: [(Self, &'static str); 13] = [
         (Self::PN_COUNTER, "counter"),
         (Self::G_COUNTER, "growing-counter"),
@@ -124,7 +124,7 @@ impl RowKey {
         Object { prefix: self.object_bytes().into() }
     }
 
-    /// What all row keys of its object begin with.
+    /// The prefix of all row keys of its object.
     pub(crate) fn object_bytes(&self) -> &[u8] {
         &self.0[..=self.path_end()]
     }
@@ -161,7 +161,7 @@ impl<'de> Deserialize<'de> for RowKey {
     }
 }
 
-/// The address of one object: its kind and its path. Two replicas that make the same object apart make one object.
+/// The address of one object: its kind and its path. Replicas that use the same address independently share one object.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Object {
     prefix: Arc<[u8]>,
@@ -186,14 +186,14 @@ impl Object {
         &self.prefix
     }
 
-    /// Bytes above all its row keys and below those of any other object that is above it.
+    /// An exclusive upper bound of its row keys, below the keys of all later objects.
     pub(crate) fn end(&self) -> Vec<u8> {
         let mut end = self.prefix.to_vec();
         *end.last_mut().expect("a prefix ends with a zero") = 1;
         end
     }
 
-    /// Where the rows below an element end, or all of them.
+    /// The exclusive upper bound of the rows below `element`, or of all rows for `None`.
     pub(crate) fn bytes_below(&self, element: Option<&[u8]>) -> Result<Vec<u8>, KeyError> {
         element.map_or_else(|| Ok(self.end()), |element| Ok(self.row(element)?.as_bytes().to_vec()))
     }
@@ -241,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_key_gives_back_its_parts() {
+    fn a_key_returns_its_parts() {
         let object = Object::new(Kind::LWW_MAP, "tasks/today").unwrap();
         let key = object.row(&[1, 0, 2]).unwrap();
         assert_eq!((key.kind(), key.path(), key.element()), (Kind::LWW_MAP, "tasks/today", &[1, 0, 2][..]));

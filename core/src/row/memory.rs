@@ -1,4 +1,4 @@
-//! Rows in memory: a whole state that needs no engine. The values of [`crate::crdt`] that stand alone live on it.
+//! Rows in memory: a whole state that needs no engine. The standalone values of [`crate::crdt`] are built on it.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -28,19 +28,19 @@ pub struct Rows {
     dots: BTreeMap<Dot, RowKey>,
 }
 
-/// The delta starts beyond what is known here; applying it would leave a hole, and holes work as deletes. Nothing was
-/// changed: ask for a delta since [`Rows::version_vector`].
+/// The delta depends on changes that this replica lacks. Applying it would leave a gap, and gaps act as deletes. Nothing was
+/// changed. Ask for a delta since [`Rows::version_vector`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the delta starts beyond what is known here: ask for one since this replica's version vector")]
 pub struct Gap;
 
 impl Rows {
-    /// No rows, nothing seen.
+    /// An empty state.
     pub const fn new() -> Self {
         Self { vv: VersionVector::new(), rows: BTreeMap::new(), dots: BTreeMap::new() }
     }
 
-    /// What was seen.
+    /// The dots that this state has seen.
     pub const fn version_vector(&self) -> &VersionVector {
         &self.vv
     }
@@ -50,7 +50,7 @@ impl Rows {
         self.rows.iter().map(|(key, entries)| (key, entries.as_slice()))
     }
 
-    /// Replaces row `key` (or removes it, without a payload) as `author`: one act, one dot.
+    /// Replaces row `key` (or removes it, without a payload) as `author`. Uses one dot.
     pub fn write(
         &mut self,
         author: ReplicaId,
@@ -75,17 +75,17 @@ impl Rows {
         let put = rows.into_iter().filter_map(|(key, payload)| Some((key, payload?)));
         let puts: Vec<_> =
             put.zip(0..).map(|((key, payload), offset)| Put { offset, key, payload }).collect();
-        // The whole vector is a past too, only a wordier one than its frontier.
+        // The whole vector is a valid list of dependencies, only longer than the frontier.
         let past = self.vv.iter().map(|(replica, seq)| Dot::new(replica, seq)).collect();
         let deps = BoundedVec::new(past).map_or_else(|| Deps::Digest(self.vv.digest()), Deps::Dots);
         let first = Dot::new(author, self.vv.seq(&author).saturating_add(1));
         let burnt = names.max(puts.len() as u64).max(1);
         let delta = Delta::new(first, burnt, timestamp, deps, puts, kills)?;
-        self.apply(&delta).expect("its past is this state");
+        self.apply(&delta).expect("the delta depends only on this state");
         Ok(delta)
     }
 
-    /// Applies a transaction of another state. Known ones change nothing; one whose past is not known here is refused.
+    /// Applies a delta of another state. A known delta changes nothing. A delta with missing dependencies is refused.
     pub fn apply(&mut self, delta: &Delta) -> Result<(), Gap> {
         let known = self.vv.seq(&delta.replica);
         if delta.last_seq() <= known {
@@ -104,8 +104,8 @@ impl Rows {
         Ok(())
     }
 
-    /// The part of this state that lies under `vector`: what is live here of what `vector` covers. It is below this
-    /// state in the order of joins. It is no earlier state: what was killed since is missing in it.
+    /// The live entries that `vector` covers, as a state. It is below this state in the join order. It is not an earlier state,
+    /// because it lacks the entries that were killed since.
     pub fn restrict(&self, vector: &VersionVector) -> Self {
         let mut part = Self::new();
         for (key, row) in &self.rows {
@@ -117,7 +117,7 @@ impl Rows {
         part
     }
 
-    /// Joins another state. Gives the newest timestamp among the entries that came.
+    /// Joins another state. Returns the newest timestamp among the entries that were not seen here.
     pub fn merge(&mut self, other: &Self) -> Timestamp {
         let theirs = Snapshot::whole(other.vv.clone(), other);
         let lacking: Vec<_> = other.beyond(&self.vv).collect();
@@ -134,7 +134,7 @@ impl Rows {
         beyond.map(|(key, entry)| (key.clone(), entry.clone()))
     }
 
-    /// What somebody who has seen `since` lacks.
+    /// The changes that a replica with the vector `since` lacks.
     pub fn delta_since(&self, since: &VersionVector) -> RowsDelta {
         RowsDelta {
             since: since.clone(),
@@ -144,7 +144,7 @@ impl Rows {
         }
     }
 
-    /// Joins what another state has over some vector that this one covers.
+    /// Joins a delta of another state. This state must cover the vector that the delta starts from.
     pub fn merge_delta(&mut self, delta: &RowsDelta) -> Result<(), Gap> {
         // Only the part of `since` that the other side had itself can hide entries from us.
         let had = delta.since.iter().all(|(r, seq)| self.vv.seq(&r) >= seq.min(delta.vv.seq(&r)));
@@ -162,7 +162,7 @@ impl Rows {
         self.rows.get(key).map_or(&[], Vec::as_slice)
     }
 
-    /// Asserts what must hold of every state: rows and dots agree, live dots are seen, contents match their hashes.
+    /// Asserts the invariants: rows and dots agree, live dots are seen, and entries match their hashes.
     pub fn check(&self) {
         assert_eq!(
             self.dots.len(),
@@ -257,12 +257,12 @@ impl Serialize for Rows {
 }
 
 impl<'de> Deserialize<'de> for Rows {
-    /// A stored state is a delta since nothing. One that contradicts itself is refused.
+    /// A state is stored as a delta since the empty vector. An inconsistent one is refused.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let delta = RowsDelta::deserialize(deserializer)?;
         let mut rows = Self::new();
         rows.merge_delta(&delta).map_err(de::Error::custom)?;
-        // Without a past to refer to, everything live is carried.
+        // Only a delta since the empty vector carries all live entries.
         if delta.since.is_empty() {
             Ok(rows)
         } else {

@@ -1,13 +1,12 @@
-//! The one merge rule, for values that stand alone and for an engine over a store alike.
+//! The merge rule, shared by standalone values and the engine.
 //!
-//! *Join: an entry survives if both sides hold it, or if one side holds it and the other has never seen its dot.*
-//! A dot that a side has seen (its vector covers it) and does not hold was killed there, so no tombstone is needed, and
-//! nothing deleted ever comes back, however long a replica was away.
+//! *Join: an entry survives if both sides hold it, or if one side holds it and the other has never seen its dot.* A dot that a
+//! side has seen (its vector covers it) and does not hold was killed there. So no tombstone is needed, and deleted data never
+//! returns, however long a replica was offline.
 //!
-//! There are two ways in. [`apply`] takes one delta that fits exactly. [`join`] takes a whole foreign state, or the part
-//! of it that is new: its vector, its live dots under that vector, and the entries not known here. Who cannot hold that
-//! in memory runs its two halves piece by piece: [`insert_new`] for some entries at a time, then [`remove_dead`] over
-//! each of the [`spans`].
+//! There are two entry points. [`apply`] takes one delta that is next in sequence. [`join`] takes a remote state, or its new
+//! part: its vector, its live dots under that vector, and the entries not known here. If that does not fit in memory, the caller
+//! runs the join in steps: [`insert_new`] for some entries at a time, then [`remove_dead`] over each of the [`spans`].
 
 use alloc::vec::Vec;
 
@@ -16,7 +15,7 @@ use crate::id::{Dot, ReplicaId};
 use crate::planted::{Planted, Rule};
 use crate::row::{Delta, DotRuns, DotSet, Entry, RowKey};
 
-/// What holds entries under a version vector.
+/// A container of entries under a version vector.
 pub trait Holder {
     /// Why the holder cannot be read or written.
     type Error;
@@ -24,8 +23,8 @@ pub trait Holder {
     /// Whether the vector covers the dot.
     fn seen(&self, dot: &Dot) -> bool;
 
-    /// The first `most` live seqs of `replica` within `first..=last`, ascending. Costs what is live, not the width of the
-    /// range.
+    /// The first `most` live seqs of `replica` within `first..=last`, ascending. The cost depends on the number of live seqs, not
+    /// on the width of the range.
     fn live_within(
         &self,
         replica: &ReplicaId,
@@ -40,15 +39,14 @@ pub trait Holder {
     /// Kills a live dot; nothing happens when it is not live.
     fn remove(&mut self, dot: &Dot) -> Result<(), Self::Error>;
 
-    /// Lets a live dot go that was killed elsewhere. Unless its author has two histories: then what was killed there, or
-    /// is not held there, may be another content, and a holder that knows may keep this one apart. Nothing happens when it
-    /// is not live.
+    /// Removes a live dot that another replica killed. Does nothing if the dot is not live. If the dot's author has forked, the
+    /// other replica may have meant a different entry. A holder that detects this may keep its entry separately.
     fn lose(&mut self, dot: &Dot, _how: Loss) -> Result<(), Self::Error> {
         self.remove(dot)
     }
 }
 
-/// How an entry dies that was killed elsewhere.
+/// How a remote kill of an entry became known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     /// A delta names its dot.
@@ -57,7 +55,7 @@ pub enum Loss {
     Missing,
 }
 
-/// Any form of a set of dots that can be asked for one.
+/// A set of dots in any representation.
 pub trait Dots {
     /// Whether it holds the dot.
     fn has(&self, dot: &Dot) -> bool;
@@ -75,24 +73,24 @@ impl Dots for &DotRuns {
     }
 }
 
-/// A foreign state, as far as merging needs it.
+/// The parts of a remote state that a merge needs.
 #[derive(Clone, Debug, Default)]
 pub struct Snapshot<L = DotSet> {
-    /// What that side has seen.
+    /// The version vector of the remote side.
     pub vv: VersionVector,
-    /// What is live there, under `vv` and above `compared`.
+    /// The dots that are live on the remote side, under `vv` and above `compared`.
     pub live: L,
-    /// How far the two sides were compared instead.
+    /// Up to this vector, the two sides were compared instead of listing the live dots.
     pub compared: VersionVector,
-    /// What is live here, not above `compared`, and dead there.
+    /// The dots up to `compared` that are live locally and dead on the remote side.
     pub dead: DotSet,
-    /// What was already known here when the session began; only the rule left out by a test looks at it.
+    /// The local vector when the session began. Only a planted fault reads it.
     #[cfg(feature = "planted")]
     pub known_at_start: VersionVector,
 }
 
 impl<L> Snapshot<L> {
-    /// A whole state that was compared with nothing.
+    /// A whole state, with no compared part.
     pub fn whole(vv: VersionVector, live: L) -> Self {
         Self {
             vv,
@@ -111,13 +109,13 @@ pub fn apply<H: Holder>(holder: &mut H, delta: &Delta) -> Result<(), H::Error> {
     delta.entries().try_for_each(|(key, entry)| holder.insert(key, entry))
 }
 
-/// The first half of that: lets go of what a delta killed.
+/// The first half of [`apply`]: removes the entries that a delta kills.
 pub(crate) fn kill<H: Holder>(holder: &mut H, delta: &Delta) -> Result<(), H::Error> {
     for (replica, runs) in delta.kills.iter() {
         for (first, last) in runs.iter() {
-            // A kill names a dot alone. Of a replica with two histories it may mean another content than the one held.
+            // A kill names only a dot. After a fork it may mean a different entry than the local one.
             if first == last {
-                // Most runs are of one dot, and letting it go looks for it anyway.
+                // Most runs have one dot, and `lose` looks that dot up anyway.
                 holder.lose(&Dot::new(*replica, first), Loss::Named)?;
                 continue;
             }
@@ -129,8 +127,8 @@ pub(crate) fn kill<H: Holder>(holder: &mut H, delta: &Delta) -> Result<(), H::Er
     Ok(())
 }
 
-/// Joins a foreign state. `entries` holds at least its live entries that are not known here. The caller advances the
-/// vector to the maximum of both, in the same commit.
+/// Joins a remote state. `entries` holds at least its live entries that are not known here. The caller advances the vector to the
+/// maximum of both, in the same commit.
 pub fn join<H: Holder, L: Dots>(
     holder: &mut H,
     theirs: &Snapshot<L>,
@@ -144,7 +142,7 @@ pub fn join<H: Holder, L: Dots>(
     Ok(())
 }
 
-/// The first half of a join, for some of the entries: makes live what is live there and was never seen here.
+/// The first half of a join, for some of the entries. Inserts those that are live remotely and were never seen locally.
 pub fn insert_new<H: Holder, L: Dots>(
     holder: &mut H,
     theirs: &Snapshot<L>,
@@ -152,7 +150,7 @@ pub fn insert_new<H: Holder, L: Dots>(
     planted: Planted,
 ) -> Result<(), H::Error> {
     for (key, entry) in entries {
-        // Not live there: killed there, or not part of what `vv` covers. Known here: held already, or killed here.
+        // A dot that is not live remotely was killed there, or is beyond `vv`. A dot seen locally is already held or killed.
         let live = theirs.live.has(&entry.dot) || !planted.keeps(Rule::AInsertIfLive);
         let unknown = !holder.seen(&entry.dot) || !planted.keeps(Rule::AInsertIfUnknown);
         if live && unknown {
@@ -162,20 +160,20 @@ pub fn insert_new<H: Holder, L: Dots>(
     Ok(())
 }
 
-/// Seqs of one replica among which something may have died.
+/// A range of seqs of one replica that may contain killed dots.
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
     replica: ReplicaId,
     first: u64,
     last: u64,
-    /// All of them are known to be dead there.
+    /// All of these seqs are known to be dead on the remote side.
     listed: bool,
 }
 
-/// How much of a span is done at a time.
+/// The maximum number of live dots that one step checks.
 const PAGE: usize = 1024;
 
-/// Where, when a foreign state is joined, something may die.
+/// The spans in which a join with this remote state may kill dots.
 pub fn spans<L>(theirs: &Snapshot<L>) -> impl Iterator<Item = Span> + '_ {
     let listed = theirs.dead.runs().map(|(replica, first, last)| Span { replica, first, last, listed: true });
     let told = theirs.vv.iter().map(|(replica, last)| {
@@ -185,8 +183,8 @@ pub fn spans<L>(theirs: &Snapshot<L>) -> impl Iterator<Item = Span> + '_ {
     listed.chain(told)
 }
 
-/// The second half of a join, for a piece of one span: kills what the other side has seen and does not hold. Whether
-/// there is more to do in the span.
+/// The second half of a join, for one page of a span. Kills the dots that the remote side has seen and does not hold. Returns
+/// whether the span has more pages.
 pub fn remove_dead<H: Holder, L: Dots>(
     holder: &mut H,
     theirs: &Snapshot<L>,
@@ -200,7 +198,7 @@ pub fn remove_dead<H: Holder, L: Dots>(
     Ok(more)
 }
 
-/// What dies in a piece of one span, of what `live_within` says is [live](Holder::live_within); and whether there is more to do in it.
+/// The dots to kill in one page of a span, among the [live](Holder::live_within) ones, and whether the span has more pages.
 pub(crate) fn dying<E, L: Dots>(
     theirs: &Snapshot<L>,
     span: &mut Span,

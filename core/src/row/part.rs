@@ -1,21 +1,20 @@
-//! What somebody lacks of a value that stands alone, and its bytes. A whole value is saved as what somebody lacks who has
-//! nothing.
+//! The delta of a standalone value, and its encoding. A whole value is saved as the delta since the empty vector.
 //!
-//! The bytes are a body and the first 8 bytes of hash("rejoin/1/value", body): what a flipped bit made of a value would be
-//! merged by everybody. The body is, in postcard's forms:
+//! The bytes are a body and a checksum: the first 8 bytes of hash("rejoin/1/value", body). Without the checksum, a flipped bit
+//! would spread to all replicas by merging. The body is postcard:
 //!
 //! | field | |
 //! |---|---|
-//! | object | what all row keys begin with: that of their object, unless it is longer than 64 bytes or there are several |
-//! | replicas | by rising id, each of these |
+//! | object | the object prefix of all row keys; empty if it is longer than 64 bytes or there are several objects |
+//! | replicas | by rising id, each with the fields below |
 //! | replica id | 16 bytes |
-//! | since, seen | how much of it the receiver had, and the sender has |
+//! | since, seen | its seq in the receiver's vector, and in the sender's |
 //! | live | sets of runs: its live dots up to `since` |
 //! | own | 1 if all its row keys end with its id, as in counters; it is left out then |
-//! | entries | its live entries beyond `since`: seqs that lie between each and the one before; timestamp, as zigzag difference to the one before in the body; the rest of the row key; payload |
+//! | entries | its live entries beyond `since`: seqs skipped since the previous entry; timestamp, as zigzag difference to the previous one in the body; the rest of the row key; payload |
 //!
-//! Hashes of entries are made anew in reading. A flat key, a short payload and few bytes for who and when: 32 bytes a row
-//! for a counter that many count, where the plain entries had 109.
+//! Entry hashes are recomputed when decoding. A counter with many writers takes 32 bytes a row in this format, and 109 as plain
+//! entries.
 
 use alloc::vec::Vec;
 use core::mem::size_of;
@@ -29,10 +28,10 @@ use crate::id::{Dot, ReplicaId, cut, domain, hash};
 use crate::limits::{CHUNK_RUNS, KEY_BYTES, SEQS};
 use crate::row::{DotRuns, Entry, Payload, RowKey, Runs};
 
-/// The part of a state that somebody at `since` lacks: entries that it has not seen, and what is still live of all that
-/// it has.
+/// The part of a state that a replica with the vector `since` lacks: the entries that it has not seen, and which of its seen dots
+/// are still live.
 ///
-/// Its bytes may unfold to a hundred times as many in memory: look at the length of what a stranger sends before reading it.
+/// The decoded form may be a hundred times as large as the bytes. Check the length of untrusted input before decoding it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RowsDelta {
     pub(super) since: VersionVector,
@@ -49,7 +48,7 @@ impl RowsDelta {
     }
 }
 
-/// More of a key than this is written for each entry: a few bytes must not unfold to many.
+/// The longest shared prefix. A longer one is repeated in each entry, so that a few bytes cannot expand to many.
 const OBJECT_BYTES: usize = 64;
 const SUM_BYTES: usize = 8;
 const ID_BYTES: usize = size_of::<ReplicaId>();
@@ -89,7 +88,7 @@ impl Serialize for RowsDelta {
 }
 
 impl<'de> Deserialize<'de> for RowsDelta {
-    /// Refuses what contradicts itself: one dot in two rows would outlive its kill in one of them.
+    /// Refuses inconsistent input. For example, a dot in two rows would survive its kill in one of them.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         // A state in memory may have any size, and so may its bytes.
         let bytes = BoundedBytes::<{ usize::MAX >> 1 }>::deserialize(deserializer)?;
@@ -130,7 +129,7 @@ impl Body {
             .with(own, object.len(), &mut time)
         };
         let replicas = ids.into_iter().map(part).collect();
-        Self { object: BoundedBytes::new(object.to_vec()).expect("it was measured"), replicas }
+        Self { object: BoundedBytes::new(object.to_vec()).expect("the length was checked"), replicas }
     }
 
     fn read(self) -> Option<RowsDelta> {
@@ -140,7 +139,7 @@ impl Body {
             return None;
         }
         for part in self.replicas {
-            // Whoever believed it could write nothing more.
+            // A replica that accepted this seq for its own id could never write again.
             if part.seen >= SEQS {
                 return None;
             }
@@ -168,7 +167,7 @@ impl Body {
 
 impl Part {
     fn with(mut self, entries: &[&(RowKey, Entry)], object: usize, time: &mut u64) -> Self {
-        // Somebody may claim to have seen all that there can be.
+        // A peer may claim the largest possible seq.
         let mut next = self.since.saturating_add(1);
         let left_out = if self.own { ID_BYTES } else { 0 };
         self.entries.reserve_exact(entries.len());
@@ -201,7 +200,7 @@ impl Part {
     }
 }
 
-/// What all keys begin with.
+/// The object prefix that all keys share, or an empty one.
 fn shared_object(entries: &[(RowKey, Entry)]) -> &[u8] {
     let first = entries.first().map(|(key, _)| key.object_bytes()).unwrap_or_default();
     let is_shared =
@@ -213,7 +212,7 @@ fn is_own(key: &RowKey, object: usize, replica: &ReplicaId) -> bool {
     key.as_bytes()[object..].ends_with(replica.as_bytes())
 }
 
-/// The runs up to a seq. Runs decode only up to a bound that suits a frame, and a state may have more of them.
+/// The runs up to a seq, in chunks. Decoding limits a [`Runs`] to the size of a frame, and a state may have more runs.
 fn in_chunks(runs: &Runs, upto: u64) -> Vec<Runs> {
     let below: Vec<_> = runs.iter().take_while(|(first, _)| *first <= upto).collect();
     let chunk = |some: &[(u64, u64)]| {
@@ -255,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sound_body_is_a_delta() {
+    fn a_valid_body_decodes_as_a_delta() {
         let bytes = sealed(alloc::vec![part(1, 3, &[(1, 1)], alloc::vec![written(1, b"x")])]);
         let delta: RowsDelta = decode(&bytes).unwrap();
         let mut rows = Rows::new();
@@ -264,12 +263,12 @@ mod tests {
         rows.check();
         let keys: Vec<_> = rows.iter().map(|(key, _)| key.element().to_vec()).collect();
         assert_eq!(keys, [b"a", b"x"]);
-        assert!(decode::<Rows>(&bytes).is_err(), "a state is a delta since nothing");
+        assert!(decode::<Rows>(&bytes).is_err(), "a state is a delta since the empty vector");
         assert_eq!(decode::<Rows>(&encode(&rows)), Ok(rows));
     }
 
     #[test]
-    fn a_body_that_contradicts_itself_is_no_delta_and_no_state() {
+    fn an_inconsistent_body_is_refused_as_delta_and_as_state() {
         let twice = || part(0, 1, &[], alloc::vec![written(0, b"x")]);
         for (what, replicas) in [
             (
@@ -295,7 +294,7 @@ mod tests {
 
     /// A vector comes from a peer, which may claim anything.
     #[test]
-    fn somebody_who_claims_to_have_seen_everything_is_answered() {
+    fn a_peer_that_claims_the_largest_seq_gets_a_valid_delta() {
         let mut rows = Rows::new();
         rows.write(A, Timestamp(1), object().row(b"a").unwrap(), Some(Payload::default()));
         for claimed in [0, u64::MAX] {

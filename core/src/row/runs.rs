@@ -5,8 +5,8 @@
 //! | gap | seqs left out since the previous run; at least 1 except before the first run |
 //! | len - 1 | seqs in the run, less one |
 //!
-//! Both are varints, so a dense set costs about two bytes a run. A run is never walked seq by seq on a peer's word: it
-//! may claim 2^63 of them.
+//! Both are varints, so a dense set costs about two bytes a run. Never iterate over the seqs of a peer's run, because it may
+//! claim 2^63 of them.
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -36,7 +36,7 @@ impl Runs {
 
     /// Adds `first..=last`, joining the runs that it touches.
     pub fn insert_range(&mut self, mut first: u64, mut last: u64) {
-        // The runs from `start` to `end` touch the new one and melt into it.
+        // The runs from `start` to `end` touch the new one and merge with it.
         let start = self.0.partition_point(|run| run.1 < first.saturating_sub(1));
         let end = self.0.partition_point(|run| run.0 <= last.saturating_add(1));
         if start < end {
@@ -57,7 +57,7 @@ impl Runs {
         self.0.iter().copied()
     }
 
-    /// What of `first..=last` it holds, as runs.
+    /// The intersection with `first..=last`, as runs.
     pub fn within(&self, first: u64, last: u64) -> impl Iterator<Item = (u64, u64)> + '_ {
         let start = self.0.partition_point(|run| run.1 < first);
         let runs = self.0[start..].iter().take_while(move |run| run.0 <= last);
@@ -138,11 +138,11 @@ impl<'de> Deserialize<'de> for Runs {
 pub struct DotRuns(BTreeMap<ReplicaId, Runs>);
 
 impl DotRuns {
-    /// The set of these, in any order.
+    /// The set of these dots, which may be in any order.
     pub(crate) fn of(mut dots: Vec<Dot>) -> Self {
         dots.sort_unstable();
         let of_one = dots.chunk_by(|a, b| a.replica == b.replica);
-        // Each seq lands behind the last one.
+        // The seqs are sorted, so each insert appends.
         Self(gather(of_one.map(|dots| (dots[0].replica, dots.iter().map(|dot| dot.seq).collect()))))
     }
 
@@ -220,13 +220,13 @@ mod tests {
                 && decode::<Runs>(&encode(&runs)) == Ok(runs)
         }
 
-        fn a_part_is_what_lies_within(seqs: Vec<u8>, first: u8, last: u8) -> bool {
+        fn within_is_the_intersection_with_a_range(seqs: Vec<u8>, first: u8, last: u8) -> bool {
             let runs: Runs = seqs.iter().map(|seq| u64::from(*seq)).collect();
             let set: BTreeSet<u64> = seqs.iter().filter(|seq| (first..=last).contains(seq)).map(|seq| u64::from(*seq)).collect();
             runs.within(first.into(), last.into()).flat_map(|(first, last)| first..=last).eq(set)
         }
 
-        fn ranges_join_what_they_touch(ranges: Vec<(u8, u8)>) -> bool {
+        fn touching_ranges_are_joined(ranges: Vec<(u8, u8)>) -> bool {
             let mut runs = Runs::default();
             let mut set = BTreeSet::new();
             for (first, len) in ranges {

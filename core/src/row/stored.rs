@@ -1,7 +1,7 @@
 //! The stored form of a row, read in place and written by hand.
 //!
-//! It is postcard's form of a list of entries, byte for byte (see [`Entry`] and docs/format.md). Rows are read and
-//! written more often than anything else, and going through serde costs ten times what the bytes do.
+//! It is postcard's form of a list of entries, byte for byte (see [`Entry`] and docs/format.md). Rows are read and written more
+//! often than anything else, and serde is ten times as slow as this code.
 
 use alloc::vec::Vec;
 
@@ -11,7 +11,7 @@ use crate::id::{ContentHash, Dot, ReplicaId, cut};
 use crate::limits::PAYLOAD_BYTES;
 use crate::row::Entry;
 
-/// One entry as it lies in a stored row.
+/// One entry, borrowed from a stored row.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct StoredEntry<'a> {
     pub(crate) dot: Dot,
@@ -39,7 +39,7 @@ impl<'a> StoredEntry<'a> {
     }
 }
 
-/// The entries of a stored row, one by one. Ends after the first error; bytes behind the last entry are one.
+/// The entries of a stored row. The iterator ends after the first error. Trailing bytes are an error.
 #[derive(Clone, Debug)]
 pub(crate) struct StoredEntries<'a> {
     left: u64,
@@ -56,7 +56,7 @@ impl<'a> StoredEntries<'a> {
         Ok(Self { left, rest })
     }
 
-    /// How many are to come, if the bytes can hold them.
+    /// The number of remaining entries, capped at what the remaining bytes can hold.
     pub(crate) fn room(&self) -> usize {
         usize::try_from(self.left).unwrap_or(usize::MAX).min(self.rest.len() / LEAST_BYTES)
     }
@@ -99,7 +99,7 @@ pub(crate) fn write_entries<'a>(entries: impl Iterator<Item = StoredEntry<'a>> +
     entries.for_each(|entry| entry.write(out));
 }
 
-/// At least so many bytes are needed for a row of these entries.
+/// The capacity to reserve for a row of these entries.
 #[inline]
 pub(crate) fn row_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.payload.len() + 56).sum::<usize>() + 2
@@ -143,7 +143,7 @@ mod tests {
     }
 
     properties! {
-        fn a_row_is_what_postcard_makes_of_it(entries: Vec<(u8, u64, u64, Vec<u8>)>) -> bool {
+        fn a_row_matches_its_postcard_encoding(entries: Vec<(u8, u64, u64, Vec<u8>)>) -> bool {
             let row = row(entries);
             let mut bytes = Vec::new();
             write_row(&row, &mut bytes);
@@ -157,8 +157,8 @@ mod tests {
             same && read.len() == row.len() && bytes == codec::encode(&row)
         }
 
-        /// Whatever is done to the bytes: both readers take them, or both refuse them.
-        fn what_postcard_refuses_is_refused(
+        /// After any damage to the bytes, both decoders accept them or both refuse them.
+        fn the_decoder_refuses_the_same_bytes_as_postcard(
             entries: Vec<(u8, u64, u64, Vec<u8>)>, at: usize, byte: u8, cut: bool
         ) -> bool {
             let mut bytes = codec::encode(&row(entries));

@@ -1,13 +1,13 @@
 //! Storage: one small trait for reading, one batch type for writing.
 //!
-//! The engine never waits for a disk. It reads through [`Store`], synchronously, and hands every change to its host as
-//! one [`Commit`]; the host makes it durable, lets the store show it, and reports back. Two rules make that safe:
+//! The engine never waits for a disk. It reads synchronously through [`Store`], and passes its changes to the host as a
+//! [`Commit`]. The host makes the commit durable and visible in the store, then reports back. Two rules make that safe:
 //!
 //! * A commit is atomic: after a crash all of it is there, or none.
-//! * **A store shows exactly the commits that were reported as persisted** (and, when opened, all that are durable).
-//!   Sessions read the store, so nothing that could still be lost is ever told to another replica.
+//! * **A store shows exactly the commits that were reported as persisted** (and, when opened, all that are durable). Sessions
+//!   read the store, so data that could still be lost is never sent to another replica.
 //!
-//! Keys sort as bytes. What the bytes mean is the engine's business: see docs/format.md.
+//! Keys sort as bytes. Only the engine interprets them: see docs/format.md.
 
 mod changes;
 mod dot_map;
@@ -35,9 +35,9 @@ pub use changes::{Change, Changes};
 pub use memory::MemoryStore;
 pub(crate) use row_map::RowMap;
 
-/// The version of the storage format that this code writes. Version 1 had no tree; it is made when one is opened.
-/// Heads of versions 1 and 2 had neither tags nor a seal; they get them as their replicas write. Version 3 had neither feed
-/// nor undo, and would write rows behind their back. Version 4 had no list of what expires.
+/// The version of the storage format that this code writes. Version 1 had no tree, which is built when such a store is opened.
+/// Heads of versions 1 and 2 had neither tags nor a seal, and get them when their replicas write. Version 3 had neither feed nor
+/// undo, and would write rows without updating them. Version 4 had no expiry index.
 pub const STORE_FORMAT: u32 = 5;
 
 /// The tables of a space. Names and numbers are part of the storage format.
@@ -46,7 +46,7 @@ pub const STORE_FORMAT: u32 = 5;
 pub enum Table {
     /// Fixed names -> format version, space, own state.
     Meta = 0,
-    /// Replica id -> its head: how much of it is known, its chain, key and signature.
+    /// Replica id -> its head: last known seq, chain, key and signature.
     Replicas = 1,
     /// Row key -> its live entries.
     Rows = 2,
@@ -60,11 +60,11 @@ pub enum Table {
     Forks = 6,
     /// Nodes of the trees over live dots, and marks of where they are out of date.
     Tree = 7,
-    /// Position -> a change of a row, for readers that go on where they were.
+    /// Position -> a change of a row, for readers that resume from a cursor.
     Feed = 8,
-    /// Number -> what an own transaction did, so that it can be taken back.
+    /// Number -> the undo record of a local transaction.
     Undo = 9,
-    /// What a row holds, and which row: see [`crate::index`].
+    /// Indexed value and row key: see [`crate::index`].
     Index = 10,
 }
 
@@ -84,7 +84,7 @@ impl Table {
         Self::Index,
     ];
 
-    /// The first storage format that has it: a store of an older one need not.
+    /// The first storage format that has this table. A store in an older format may lack it.
     pub const fn since(self) -> u32 {
         match self {
             Self::Feed | Self::Undo | Self::Index => 4,
@@ -97,11 +97,11 @@ impl Table {
 /// Changes that become durable together. Each key occurs once.
 #[derive(Clone, Debug)]
 pub struct Commit {
-    /// Counts up by one from commit to commit; the host gives it back when the commit is durable.
+    /// Increases by one with each commit. The host returns it when the commit is durable.
     pub id: u64,
-    /// What changes.
+    /// The listed changes.
     pub changes: Changes,
-    /// What is to be done after that in the same transaction: a change too large to be listed.
+    /// A change that is too large to list. It runs after `changes`, in the same transaction.
     pub merge: Option<Arc<dyn Merge>>,
 }
 
@@ -111,7 +111,7 @@ impl Commit {
         Self { id, changes: changes.into_iter().collect(), merge: None }
     }
 
-    /// Carries it out in a transaction. On an error nothing of the transaction may become durable.
+    /// Writes the commit in a transaction. After an error, no part of the transaction may become durable.
     pub fn write(&self, transaction: &mut dyn WriteStore) -> Result<Merged, StoreError> {
         self.changes.visit(&mut |table, key, value| match value {
             Some(value) => transaction.put(table, key, value),
@@ -123,7 +123,7 @@ impl Commit {
 
 /// Work on the tables that needs little memory, however much it changes: the end of a bulk sync.
 pub trait Merge: fmt::Debug + Send + Sync {
-    /// Does it. The same tables give the same result, however often it is tried.
+    /// Runs the merge. The same tables give the same result on every retry.
     fn run(&self, transaction: &mut dyn WriteStore) -> Result<Merged, StoreError>;
 
     /// The same work in steps, for a host that must not block. By default it is one step.
@@ -131,14 +131,14 @@ pub trait Merge: fmt::Debug + Send + Sync {
         Ok(Box::new(move || self.run(transaction).map(Some)))
     }
 
-    /// What it has seen: the store's vector afterwards is at least this.
+    /// The version vector of the merged state. The store's vector covers it afterwards.
     fn vector(&self) -> VersionVector;
 }
 
 /// Does the next part of a merge. Call it until it returns the result or an error.
 pub type MergeStep<'a> = Box<dyn FnMut() -> Result<Option<Merged>, StoreError> + 'a>;
 
-/// What a merge did, for whoever watches. The host hands it on.
+/// The effects of a merge, for observers. The host passes it on to the engine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Merged {
     /// Rows that it changed, sorted, each once.
@@ -220,10 +220,10 @@ impl<T: Store + ?Sized> Store for &mut T {
 /// A store that cannot be read or written. What was durable stays durable.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum StoreError {
-    /// No room. Reads go on; a later commit succeeds once there is room again.
+    /// The disk is full. Reads still work, and a later commit succeeds once there is space.
     #[error("the disk is full: free some space; everything saved so far is safe ({0})")]
     Full(String),
-    /// The file or the file system does not take writes.
+    /// The file or the file system is not writable.
     #[error("the store cannot be written: check its permissions ({0})")]
     ReadOnly(String),
     /// Reading or writing failed.

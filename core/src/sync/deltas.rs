@@ -1,13 +1,13 @@
-//! Taking frames of deltas apart: whose they are, which rows they mean, what they go on from.
+//! Unpacks frames of deltas: resolves their authors and rows, and links them to their chains.
 //!
-//! A put may name its row by what it replaces there ([`super::pack`]): that dot is looked for among the live ones, among
-//! those of deltas that wait for their signature, and at the end of the log, where it is when both sides replaced it at one
-//! time. If it is in none of them, the peer is told so once ([`Message::Keys`]), and gives keys for the rest of the stream. So are
-//! rows that a hashed one mentions ([`super::hashed`]).
+//! A put may identify its row by the dot that it replaces ([`super::pack`]). The receiver looks for that dot among the live dots,
+//! in deltas that wait for their signature, and at the end of the log. The log has it if both sides replaced it concurrently. If
+//! the dot is not found, the receiver sends [`Message::Keys`] once, and the peer sends full keys for the rest of the stream. Rows
+//! that a hashed row mentions are resolved in the same way ([`super::hashed`]).
 //!
-//! Every delta is linked to the chain of its author as it is known here, so a run that continues another history is
-//! noticed at once. A row resolved wrongly (a forked dot has two) makes other canonical bytes, another chain, and no
-//! signature holds. It cannot be told from a lie, so then too keys are asked for; what fails with keys is one.
+//! Every delta is linked to the locally known chain of its author, so a run that continues another history is detected at once. A
+//! forked dot has two rows. The wrong one gives other canonical bytes and another chain, so the signature fails. That looks the
+//! same as a forgery, so the receiver asks for keys then too. A delta that fails with keys is a forgery.
 //!
 //! [`Message::Keys`]: crate::sync::message::Message::Keys
 
@@ -31,14 +31,14 @@ use crate::sync::message::{Deltas, Gossiped, Intro, Key, Name, Previous, Run, Ta
 /// A frame that no honest replica sends.
 pub(crate) struct Nonsense;
 
-/// Why a frame's deltas cannot be linked to what is known here.
+/// Why the deltas of a frame cannot be linked to the local state.
 pub(crate) enum Unlinked {
     Nonsense,
-    /// Something before one of them is not known here.
+    /// A predecessor of one of the deltas is missing.
     Gap,
     /// A row is named by a dot that is not known here any more.
     Row,
-    /// One of them continues another history: up to this head of it, if the frame says enough to tell.
+    /// One of the deltas continues another history. Holds the head of that history, if the frame is enough to compute it.
     Fork(Option<Box<SignedHead>>),
     Store(StoreError),
 }
@@ -55,7 +55,7 @@ impl From<StoreError> for Unlinked {
     }
 }
 
-/// How far an author is known, here or in what was received before and not yet applied.
+/// The latest known position of an author, including received deltas that are not applied yet.
 #[derive(Clone, Copy)]
 pub(crate) struct Tail {
     pub(crate) seq: u64,
@@ -63,25 +63,25 @@ pub(crate) struct Tail {
     pub(crate) intro: Intro,
 }
 
-/// What was received and not yet applied.
+/// The state of the deltas that were received and are not applied yet.
 #[derive(Default)]
 pub(crate) struct Tails {
     heads: BTreeMap<ReplicaId, Tail>,
-    /// Replicas that are known from there only.
+    /// Replicas that are known only from these deltas.
     tags: BTreeMap<Tag, ReplicaId>,
     /// The seq and the row of each put, ascending.
     rows: BTreeMap<ReplicaId, Vec<(u64, RowKey)>>,
-    /// Some rows were named by dots: of what was replaced there, or is mentioned.
+    /// Whether a row was identified by a replaced or mentioned dot.
     pub(crate) named: bool,
 }
 
 impl Tails {
-    /// Nothing yet, on top of these heads.
+    /// Starts from these heads, with no received deltas.
     pub(crate) fn at(heads: BTreeMap<ReplicaId, Tail>) -> Self {
         Self { heads, ..Self::default() }
     }
 
-    /// Some of it was applied: its rows are found here like others.
+    /// Drops the rows of applied deltas, because the replica can now resolve them.
     pub(crate) fn on_applied(&mut self, heads: &Heads) {
         self.rows.retain(|replica, puts| {
             puts.drain(..puts.partition_point(|(seq, _)| *seq <= heads.seq(replica)));
@@ -102,23 +102,23 @@ impl Tails {
     }
 }
 
-/// Where the runs of a frame begin.
+/// Links the runs of a frame to the known chains.
 pub(crate) struct Linker<'a, S> {
     pub(crate) space: &'a Space<S>,
     pub(crate) tails: &'a mut Tails,
-    /// The key of the stream, and replicas by their names on it; nothing where replicas and rows are spelled out.
+    /// The key of the stream, and the replica of each tag. `None` if the frame has full replica ids and row keys.
     pub(crate) names: Option<(Key, &'a BTreeMap<Tag, ReplicaId>)>,
     /// Rows may be named by dots.
     pub(crate) may_name: bool,
-    /// Set when a run begins with what is known: nothing but its signature tells whether it goes on from the same.
+    /// Set when a run begins with known deltas. Only its signature then shows whether it continues the same history.
     pub(crate) overlaps: bool,
-    /// Rows of what was put of late, once somebody asked.
+    /// The rows of recent puts, loaded on first use.
     recent: Option<BTreeMap<Dot, RowKey>>,
-    /// How many bytes the deltas of the frame may still come to.
+    /// The remaining limit for the canonical bytes of the frame's deltas.
     budget: usize,
 }
 
-/// A replica that a frame names, with its key where the frame tells it.
+/// A replica that a frame names, with its key if the frame includes it.
 type Named = (ReplicaId, Option<Intro>);
 
 impl<'a, S: Store> Linker<'a, S> {
@@ -134,7 +134,7 @@ impl<'a, S: Store> Linker<'a, S> {
         }
     }
 
-    /// Takes a frame apart: its deltas in order, those that are known already left out.
+    /// Returns the deltas of a frame in order, without the known ones.
     pub(crate) fn unpack(&mut self, frame: &Deltas) -> Result<Vec<Received>, Unlinked> {
         let names = frame.names.iter().map(|name| self.name(name)).collect::<Result<Vec<_>, _>>()?;
         let mut next: Vec<u64> = Vec::with_capacity(frame.runs.len());
@@ -164,7 +164,7 @@ impl<'a, S: Store> Linker<'a, S> {
                 continue;
             }
             if first_seq != known + 1 {
-                // Half of it known: another history. All of it beyond: something is missing.
+                // A partly known delta belongs to another history. A delta beyond the next seq follows a gap.
                 let fork = first_seq <= known;
                 return Err(if fork {
                     Unlinked::Fork(self.other_head(frame, &names, run))
@@ -180,7 +180,7 @@ impl<'a, S: Store> Linker<'a, S> {
         Ok(received)
     }
 
-    /// The next delta of its author, which is known up to it.
+    /// Rebuilds the next delta of an author, and extends the author's chain.
     fn link(
         &mut self,
         names: &[Named],
@@ -204,8 +204,8 @@ impl<'a, S: Store> Linker<'a, S> {
         Ok(Received { delta, bytes, previous, chain, signature, vouched, device, nonce, replaces })
     }
 
-    /// The head at the end of a run whose whole chain is told and leaves the signed history known here. Whether it is
-    /// signed is for the caller to find out; then it proves that there are two.
+    /// The head at the end of a run that carries its full chain hash and diverges from the known history. The caller must verify
+    /// the signature. A valid one proves a fork.
     fn other_head(&mut self, frame: &Deltas, names: &[Named], run: &Run) -> Option<Box<SignedHead>> {
         let (replica, _) = *names.get(run.name as usize)?;
         let head = self.space.heads.get(&replica)?;
@@ -233,7 +233,7 @@ impl<'a, S: Store> Linker<'a, S> {
         }
     }
 
-    /// Who is meant.
+    /// Resolves a name to a replica.
     fn name(&self, name: &Name) -> Result<Named, Unlinked> {
         match name {
             Name::New(intro) => {
@@ -243,7 +243,7 @@ impl<'a, S: Store> Linker<'a, S> {
             Name::Known(tag) => {
                 let named =
                     self.names.and_then(|(_, names)| names.get(tag)).or_else(|| self.tails.tags.get(tag));
-                // Something before it was dropped.
+                // The frame that introduced the tag was dropped.
                 named.map(|replica| (*replica, None)).ok_or(Unlinked::Gap)
             }
         }
@@ -256,7 +256,7 @@ impl<'a, S: Store> Linker<'a, S> {
         known.or_else(|| self.tails.heads.get(replica).map(|tail| tail.intro)).or(given)
     }
 
-    /// A delta as its author made it; and what was replaced by which of its puts, where rows are named by that.
+    /// Rebuilds the original delta. Also returns the pairs of put and replaced dot, for rows that were identified that way.
     fn rebuild(
         &mut self,
         names: &[Named],
@@ -275,7 +275,7 @@ impl<'a, S: Store> Linker<'a, S> {
         let mut kills = DotRuns::default();
         for (index, runs) in &wire.kills {
             let replica = id(*index)?;
-            // Each once: runs of several sets would have to be joined, one by one.
+            // Each replica may occur only once, because joining several sets run by run is slow.
             if kills.runs(&replica).is_some() {
                 return Err(Unlinked::Nonsense);
             }
@@ -311,13 +311,13 @@ impl<'a, S: Store> Linker<'a, S> {
         Ok((delta.map_err(|_| self.not_written())?, replaces))
     }
 
-    /// Why there is a delta that nobody can have written: the peer lies, unless rows were named by dots, of which there may be
-    /// two. Then a row that is not the one meant may be put twice, or have a longer key.
+    /// The error for an invalid delta. The peer is at fault, unless rows were identified by dots. A forked dot can resolve to the
+    /// wrong row, which may then be put twice or have a longer key.
     const fn not_written(&self) -> Unlinked {
         if self.tails.named { Unlinked::Row } else { Unlinked::Nonsense }
     }
 
-    /// A row that is named by what it holds.
+    /// Restores a row whose key contains the hash of its content.
     fn hashed(
         &mut self,
         names: &[Named],
@@ -329,7 +329,7 @@ impl<'a, S: Store> Linker<'a, S> {
         for (index, seq) in &mentions.dots {
             let (replica, _) = *names.get(*index as usize).ok_or(Nonsense)?;
             let row = self.row(&Dot::new(replica, *seq))?;
-            // A dot of which there are two may be in another row here, which has no hash.
+            // A forked dot may resolve to a different row here, which has no hash.
             mentioned.extend_from_slice(hashed::name(&row).ok_or(Unlinked::Row)?);
             self.tails.named = true;
         }
@@ -355,7 +355,7 @@ impl<'a, S: Store> Linker<'a, S> {
     }
 }
 
-/// Takes a gossiped delta on its own word. `None` when it is none of its author.
+/// Unpacks a gossiped delta without checking it against local state. `None` if it is invalid or its author does not match.
 pub(crate) fn unpack_alone(space: &SpaceId, gossiped: &Gossiped) -> Option<Received> {
     let Intro { device, nonce } = gossiped.intro;
     let delta = Delta::decode(&gossiped.delta).ok()?;

@@ -45,8 +45,8 @@ fn a_refusal_explains_the_rights_and_the_remedy() {
     let words = a.decrement(7).unwrap_err().to_string();
     assert_eq!(
         words,
-        "the counter stands at 10, and this device may take or give 6 of that, not 7: sync, and ask whoever has the others \
-         for a transfer"
+        "the counter stands at 10, and this device may take or give 6 of that, not 7: sync, and ask a device \
+         with more rights for a transfer"
     );
     assert_eq!(a.transfer(&B, 7), refused(7, 6, 10));
     assert_eq!((a.value(), a.rights()), (10, 6), "nothing was changed");

@@ -59,6 +59,23 @@ fn a_head_beyond_the_last_seq_is_rejected() {
     assert!(pair.engines[1].version_vector().is_empty());
 }
 
+/// Regression: if a frame of the tail revealed invalid heads, the download vanished. Peers that waited for their turn got no hello.
+#[test]
+fn invalid_heads_before_a_tail_abort_the_download() {
+    let mut pair = apart(0);
+    pair.meet(1, |to, message| match message {
+        Message::BulkHeads(heads) if to == 1 => {
+            heads.frontier = BoundedVec::new(alloc::vec![Dot::new(ReplicaId::from_u128(9), 1)]).unwrap();
+        }
+        Message::BulkEnd(end) if to == 1 => {
+            *message = Message::BulkTail(end.round, crate::sync::pack::Packer::new(None).finish())
+        }
+        _ => {}
+    });
+    assert_eq!(pair.closed, [(1, Reason::Misbehaved)]);
+    assert_eq!(pair.engines[1].stats().bulk_aborted, 1);
+}
+
 /// Regression: a resent staged entry was counted twice, and hid a missing entry. The commit failed, and lost the user's latest write.
 #[test]
 fn a_resent_staged_entry_does_not_hide_a_missing_one() {

@@ -1,7 +1,7 @@
-//! Columns: bytes of one kind together, packed by deflate (RFC 1951).
+//! Columns: bytes of one kind, stored together and compressed by deflate (RFC 1951).
 //!
-//! Text that looks random, such as hexadecimal digits, is packed best by Huffman codes alone: short matches cost more than
-//! they save. Everything else gains from matches. Both are tried, and the shorter is kept.
+//! Text that looks random, such as hexadecimal digits, compresses best with Huffman codes alone, because short matches cost more
+//! than they save. Other data gains from matches. The writer tries both and keeps the shorter result.
 //!
 //! A column is: length (varint), method (0 as it is, 1 deflate), packed length (varint), packed bytes.
 
@@ -15,7 +15,7 @@ use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
 use crate::codec::number;
 
-/// Beyond this more work hardly makes it smaller.
+/// Higher levels hardly improve the compression.
 const LEVEL: i32 = 6;
 const PLAIN: u8 = 0;
 const DEFLATE: u8 = 1;
@@ -56,6 +56,6 @@ fn deflate(bytes: &[u8], strategy: CompressionStrategy) -> Vec<u8> {
             out.extend_from_slice(part);
             true
         });
-    assert_eq!(status, TDEFLStatus::Done, "memory takes everything");
+    assert_eq!(status, TDEFLStatus::Done, "writing to memory cannot fail");
     out
 }

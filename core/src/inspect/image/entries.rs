@@ -1,23 +1,23 @@
 //! A block of entries, as columns.
 //!
-//! Entries come by rising row key and dot, so a key shares its beginning with the one before. Who wrote them and when is
-//! told in the order of their dots instead, where seqs and times rise by little; each entry has its place in that order.
+//! Entries are sorted by row key and dot, so a key shares a prefix with the previous one. Authors, seqs and timestamps are stored
+//! in dot order instead, in which they rise in small steps. Each entry stores its place in that order.
 //!
 //! The block is: count, then these columns, each as in [`super::column`]. Numbers in a column are varints; *zigzag* n is
 //! 2n, or -2n - 1 below zero.
 //!
 //! | column | for each | what |
 //! |---|---|---|
-//! | shared | entry | bytes of the row key that are those of the one before; all of them in another entry of one row |
+//! | shared | entry | length of the prefix shared with the previous row key; the whole key for a further entry of a row |
 //! | rest length, rest | entry | the other bytes of the key |
 //! | payload length | entry | |
-//! | payload begin | entry | at most 2 bytes of it: in most views they say the same for all |
-//! | payload | entry | the others |
+//! | payload begin | entry | its first 2 bytes at most, which in most views are the same for all entries |
+//! | payload | entry | the remaining bytes |
 //! | place, low and high | entry | its place among the dots, a byte each |
 //! | authors | replica in order | index among the heads, how many of the entries it wrote |
-//! | seqs | dot in order | less the one before of the same replica, or less 0 |
-//! | times | dot in order | milliseconds less those before of the same replica, or less 0: zigzag |
-//! | counters | dot in order | the timestamp's low 16 bits; where the milliseconds are the same, less those before: zigzag |
+//! | seqs | dot in order | difference to the previous seq of the same replica, or to 0 |
+//! | times | dot in order | milliseconds, as zigzag difference to the previous ones of the same replica, or to 0 |
+//! | counters | dot in order | the timestamp's low 16 bits; as zigzag difference to the previous ones if the milliseconds are equal |
 
 use alloc::vec::Vec;
 
@@ -32,7 +32,7 @@ use crate::row::Entry;
 const BEGIN: usize = 2;
 const COUNTER_BITS: u32 = 16;
 
-/// What a block says of one entry; the author by its index among the heads.
+/// One decoded entry of a block. The author is an index into the heads.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Told {
     pub(super) key: Vec<u8>,
@@ -136,7 +136,7 @@ fn encode_written(sorted: &[Written]) -> [Vec<u8>; 4] {
     [authors, seqs, times, counters]
 }
 
-/// Reads a block; nothing unless it is one. `authors` is how many heads there are.
+/// Decodes a block; `None` if it is malformed. `authors` is the number of heads.
 pub(super) fn decode(mut bytes: &[u8], authors: usize) -> Option<Vec<Told>> {
     let count = number::take_length(&mut bytes).ok().filter(|count| (1..=BLOCK_ENTRIES).contains(count))?;
     let mut room = RAW_BYTES;

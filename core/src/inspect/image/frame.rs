@@ -1,7 +1,7 @@
-//! Blocks: how an image is cut, and how damage to any of its bytes is found.
+//! Blocks: the framing of an image, which detects damage to any of its bytes.
 //!
-//! Each block is checked when it is read, by its number too, so nothing is built on a block that is not what was written,
-//! or not where it was. The hash over everything, in the last block, finds what is missing as a whole.
+//! Each block is verified when it is read. Its checksum covers its number, so a damaged or misplaced block is never used. The
+//! last block has a hash of the whole image, which detects missing blocks.
 
 use alloc::format;
 use alloc::string::String;
@@ -14,13 +14,12 @@ use crate::store::StoreError;
 
 const MAGIC: &[u8; 8] = b"rejoinim";
 
-/// Takes the bytes of an image as they are made.
+/// Receives the bytes of an image as they are written.
 pub type ImageSink<'a> = dyn FnMut(&[u8]) -> Result<(), StoreError> + 'a;
-/// Gives the bytes of an image: fills a buffer as far as it can, and says how far; nothing is left at 0. The error is in
-/// words.
+/// Supplies the bytes of an image. Fills a buffer and returns the number of bytes, or 0 at the end. The error is a message.
 pub type ImageSource<'a> = dyn FnMut(&mut [u8]) -> Result<usize, String> + 'a;
 
-/// Whether a file that begins so is an image of some version, sound or not.
+/// Whether a file with this prefix is an image of any version. The image may still be damaged.
 pub fn looks_like_image(begin: &[u8]) -> bool {
     begin.starts_with(MAGIC)
 }
@@ -67,7 +66,7 @@ impl Blocks {
         sink: &mut ImageSink<'_>,
     ) -> Result<(), StoreError> {
         let length = u32::try_from(bytes.len()).ok().filter(|_| bytes.len() <= BLOCK_BYTES);
-        // What is read from a store may be larger than what this code ever writes.
+        // A record from a damaged store may be larger than any that this code writes.
         let length =
             length.ok_or_else(|| StoreError::Damaged("a record is larger than any can be".into()))?;
         self.put(&[kind as u8], sink)?;
@@ -140,7 +139,7 @@ impl<'a> Source<'a> {
         Ok((kind, bytes, before))
     }
 
-    /// Nothing may follow.
+    /// Checks that no bytes follow.
     pub(super) fn end(&mut self) -> Result<(), ImageError> {
         match self.fill(&mut [0])? {
             0 => Ok(()),

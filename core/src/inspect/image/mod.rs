@@ -1,14 +1,14 @@
-//! Images: one space, or several, in one compact file, to be kept elsewhere and to come back from.
+//! Images: the compact backup format for one or more spaces.
 //!
-//! Problem: a backup has to be consistent while its node writes, small, and worth more than hope: damage in it must be
-//! found before anything rests on it, and what comes back from it must be right among replicas that went on meanwhile.
+//! Problem: a backup must be small, and consistent while its node writes. Damage must be detected before the data is used. A
+//! restored replica must sync correctly with replicas that kept writing.
 //!
-//! Idea: an image holds what a store cannot recompute, in the order of a scan. Content hashes, the index of dots, the tree
-//! and its root follow from rows and heads, so they are recomputed at loading and compared. The log stays behind: a loaded
-//! store says so by its floors, and peers serve it or are served by bulk. So does the stage. Rows come from one snapshot of
-//! durable commits, with the root that the engine named for it, and the writer holds the index of dots and that root
-//! against the rows: a damaged store does not become a good-looking image. A loaded store lies nowhere that it was
-//! written in, so opening it gives up its id before the first write (rule H6).
+//! Idea: an image holds only what a store cannot recompute, in scan order. Content hashes, the index of dots, the tree and its
+//! root follow from rows and heads. Loading recomputes and compares them. The log and the stage are left out. The floors of a
+//! loaded store show that it has no log, so it sends and receives older changes by bulk sync. Rows come from one snapshot of
+//! durable commits, with the engine's root for that snapshot. The writer checks the index of dots and that root against the rows,
+//! so a damaged store cannot produce a valid image. A loaded store has a lineage that matches no file, so opening it gives up its
+//! id before the first write (rule H6).
 //!
 //! An image begins with `rejoinim` and its version (1 byte: 1). Blocks follow: kind (1), length (4, little endian), bytes,
 //! and 8 bytes of hash("rejoin/1/image", number of the block (8 LE), kind, bytes). Blocks come in this order, those from
@@ -24,7 +24,7 @@
 //! | 6 close | rows, entries, sum of the content hashes modulo 2^128 (16, LE) |
 //! | 7 end | spaces, BLAKE3 (32) of every byte before this block |
 //!
-//! Limits: [`BLOCK_BYTES`] for a block, [`BLOCK_ENTRIES`] and [`RAW_BYTES`] for what entries of one block unfold to.
+//! Limits: [`BLOCK_BYTES`] for a block, [`BLOCK_ENTRIES`] and [`RAW_BYTES`] for the decompressed entries of one block.
 
 mod column;
 mod entries;
@@ -50,29 +50,29 @@ pub use write::ImageWriter;
 
 /// The newest format of an image that is read here, and the one that is written.
 pub const IMAGE_FORMAT: u8 = 1;
-/// Largest block: what [`RAW_BYTES`] can take up when nothing of it gets smaller.
+/// Maximum size of a block. It holds [`RAW_BYTES`] of incompressible data.
 pub const BLOCK_BYTES: usize = 2 * 1024 * 1024;
-/// Most entries in one block: their places in it are two bytes.
+/// Maximum number of entries in one block. An entry's place is stored in two bytes.
 pub const BLOCK_ENTRIES: usize = 4096;
-/// Most bytes that the columns of one block unfold to: a block is full beyond a quarter of it, and the largest entry takes
-/// another.
+/// Maximum decompressed size of the columns of one block. A block is full at a quarter of this, and the largest entry takes
+/// another quarter.
 pub const RAW_BYTES: usize = 1024 * 1024;
-/// Most heads, dots or forks in one block.
+/// Maximum number of heads, dots or forks in one block.
 const LISTED: usize = 1024;
-/// Largest head, and largest entry of the table of forks, as stored.
+/// Maximum stored size of a head, or of an entry of the table of forks.
 const RECORD_BYTES: usize = 512 * 1024;
-/// Most facts of the host.
+/// Maximum number of facts of the host.
 const FACTS: usize = 16;
-/// Largest of them: the records of a closed space.
+/// Maximum size of a fact. The largest is the membership records of a closed space.
 const FACT_BYTES: usize = BLOCK_BYTES - 64 * 1024;
 
-/// The lineage of a store that was loaded from an image: no file lies there, so wherever it is opened, it is elsewhere.
+/// The lineage of a store that was loaded from an image. It matches no file, so the store is always opened as a copy.
 pub(super) const NOWHERE: [u8; 16] = [0xff; 16];
 
 /// An image that cannot be read, and why.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum ImageError {
-    /// Something else.
+    /// The bytes are not an image.
     #[error("it is not a backup of rejoin")]
     NotAnImage,
     /// Written by a later version of rejoin.
@@ -80,10 +80,10 @@ pub enum ImageError {
     Newer {
         /// Its format.
         found: u8,
-        /// The newest that is known here.
+        /// The newest format that this version reads.
         known: u8,
     },
-    /// The bytes are not what was written, or nobody's honest image.
+    /// The image is damaged or forged.
     #[error("it is damaged before byte {at}: {why}")]
     Damaged {
         /// How far it was read.
@@ -96,23 +96,23 @@ pub enum ImageError {
     Source(String),
 }
 
-/// A fact of the host that goes with a space, such as its name: what it is called, and its bytes.
+/// A name and a value that the host stores with a space, such as the space's name.
 pub type Fact = (String, Vec<u8>);
 
-/// What an image says about a space before its data.
+/// The header of a space in an image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct About {
     /// The space.
     pub space: SpaceId,
-    /// When the image was made, in milliseconds since 1970 by the clock of whoever made it.
+    /// When the image was made, in milliseconds since 1970 by the clock of the device that made it.
     pub made_ms: u64,
-    /// The root of what follows.
+    /// The root of the space's data.
     pub root: Root,
-    /// How many rows are to come, as far as their host knew; [`Contents`] has what came.
+    /// The host's estimate of the number of rows. [`Contents`] has the exact number.
     pub rows: u64,
-    /// The id that its store wrote under, if it had one. A store that is made of the image gives it up.
+    /// The replica id of the original store, if it had one. A store loaded from the image gives it up.
     pub replica: Option<ReplicaId>,
-    /// What its host keeps beside it.
+    /// The facts that the host stores with the space.
     pub facts: Vec<Fact>,
 }
 
@@ -154,7 +154,7 @@ struct Closing {
 }
 
 impl Closing {
-    /// Adds an entry, in whatever order they come. Finds what chance does; hashes and root stand against the rest.
+    /// Adds an entry; the order does not matter. The sum detects accidental damage. The hashes and the root detect the rest.
     fn add(&mut self, hash: &crate::id::ContentHash) {
         self.entries += 1;
         let sum = u128::from_le_bytes(self.sum).wrapping_add(u128::from_le_bytes(hash.0));

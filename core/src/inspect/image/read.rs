@@ -1,4 +1,4 @@
-//! Reading an image: as changes for an empty store, a block at a time, each checked before it is given out.
+//! Reads an image block by block, as changes for an empty store. Each block is verified before it is returned.
 
 use alloc::collections::BTreeSet;
 use alloc::string::String;
@@ -28,8 +28,8 @@ pub enum Part {
     Space(About),
     /// Changes for its store, which was empty; each key occurs once in all of them.
     Changes(Vec<Change>),
-    /// The space is complete, with its last changes. Its store is, once [`completed`] has named the root of [`About`] for it
-    /// and what that says was applied too.
+    /// The last changes of the space. To finish its store, call [`completed`], compare the root with that of [`About`], and apply
+    /// the returned changes.
     Close(Contents, Vec<Change>),
     /// The image is complete, and every byte of it is what was written.
     End {
@@ -61,10 +61,10 @@ struct Reading {
 }
 
 impl<'a> ImageReader<'a> {
-    /// Begins to read. `identity` checks signatures, whosever it is.
+    /// Begins to read. `identity` only verifies signatures, so any identity works.
     ///
     /// # Errors
-    /// It is no image, or one of a later version.
+    /// The bytes are not an image, or an image of a later version.
     pub fn begin(source: &'a mut ImageSource<'a>, identity: &'a dyn Identity) -> Result<Self, ImageError> {
         let source = Source::begin(source)?;
         Ok(Self { source, identity, space: None, spaces: BTreeSet::new(), ended: false })
@@ -78,7 +78,7 @@ impl<'a> ImageReader<'a> {
     /// The next part; `None` after the end.
     ///
     /// # Errors
-    /// The image is damaged, or cannot be read. What was given out before is then worth nothing.
+    /// The image is damaged, or cannot be read. Discard all earlier parts then.
     pub fn next_part(&mut self) -> Result<Option<Part>, ImageError> {
         while !self.ended {
             let (kind, bytes, before) = self.source.block()?;
@@ -267,7 +267,7 @@ impl Reading {
         Ok((Contents { rows: told.rows, entries: told.entries, replicas }, changes))
     }
 
-    /// What the store says of itself.
+    /// The records of the store's meta table.
     fn own(&self) -> Vec<Change> {
         let own = Own {
             lineage: NOWHERE,
@@ -290,8 +290,8 @@ fn row_change(row: Option<(RowKey, Vec<Entry>)>) -> Option<Change> {
     row.map(|(key, row)| (Table::Rows, key.as_bytes().to_vec(), Some(Entry::encode_row(&row))))
 }
 
-/// What a store lacks into which all changes of an image went: the nodes of its tree. Says the root that it has, and how
-/// many live dots.
+/// Builds the tree of a store that has all changes of an image. Returns the root, the number of live dots, and the changes that
+/// store the tree's nodes.
 ///
 /// # Errors
 /// The store cannot be read.

@@ -1,4 +1,4 @@
-//! Round trips, every kind of damage, and stores that contradict themselves.
+//! Tests of round trips, damaged images and inconsistent stores.
 
 use alloc::boxed::Box;
 use alloc::format;
@@ -79,7 +79,7 @@ fn meet(a: &mut Engine<MemoryStore>, b: &mut Engine<MemoryStore>, session: u64) 
     }
 }
 
-/// Rows of two replicas, some written by both at once, some removed; more than a block.
+/// An engine with rows of two replicas. Some rows were written concurrently, and some were removed.
 fn lived() -> Engine<MemoryStore> {
     let (mut ada, mut bo) = (engine(1, MemoryStore::new()), engine(2, MemoryStore::new()));
     write(&mut ada, 0..600, "ada");
@@ -131,7 +131,7 @@ fn parts(bytes: &[u8]) -> Result<Vec<Part>, ImageError> {
     Ok(parts)
 }
 
-/// A store of what an image holds, and the root that it should have.
+/// Loads an image into a store, and checks its root.
 fn loaded(bytes: &[u8]) -> (MemoryStore, Root, Contents) {
     let (mut store, mut root, mut contents) = (MemoryStore::new(), None, None);
     let apply = |store: &mut MemoryStore, changes: Vec<Change>| {
@@ -158,7 +158,7 @@ fn loaded(bytes: &[u8]) -> (MemoryStore, Root, Contents) {
 }
 
 #[test]
-fn a_space_comes_back_from_its_image() {
+fn a_space_is_restored_from_its_image() {
     let mut ada = lived();
     let bytes = image(&mut ada).unwrap();
     let (store, root, contents) = loaded(&bytes);
@@ -172,7 +172,7 @@ fn a_space_comes_back_from_its_image() {
     let old = ada.replica().unwrap();
     let mut again = seeded(1, 9, store);
     let (_, events) = drain(&mut again);
-    assert!(events.contains(&Event::NewIncarnation { old }), "it may live on elsewhere: {events:?}");
+    assert!(events.contains(&Event::NewIncarnation { old }), "the old id may still be in use: {events:?}");
     again.check().unwrap();
     again.moment().unwrap().check(&identity()).unwrap();
     assert_eq!((again.root().unwrap(), again.version_vector()), (root, ada.version_vector()));
@@ -185,7 +185,7 @@ fn a_space_comes_back_from_its_image() {
     assert_eq!(again.root().unwrap(), ada.root().unwrap());
     let mut rows = 0;
     again.visit_rows(&mut |_, _| rows += 1).unwrap();
-    assert_eq!(rows, 700 - 67 + 40, "nothing is lost, nothing comes back");
+    assert_eq!(rows, 700 - 67 + 40, "no row is lost, and no removed row returns");
 }
 
 #[test]
@@ -193,13 +193,13 @@ fn an_image_is_the_same_for_the_same_state() {
     let mut ada = lived();
     let bytes = image(&mut ada).unwrap();
     assert_eq!(image(&mut ada).unwrap(), bytes);
-    // A store that was loaded makes the same, but for the id that it gave up.
+    // An empty space gives an image without contents.
     let mut empty = engine(3, MemoryStore::new());
     assert_eq!(loaded(&image(&mut empty).unwrap()).2, Contents::default());
 }
 
 #[test]
-fn no_flipped_bit_and_no_cut_goes_unnoticed() {
+fn flipped_bits_and_truncation_are_detected() {
     let bytes = image(&mut lived()).unwrap();
     for at in (0..bytes.len()).step_by(211).chain(0..64).chain(bytes.len() - 64..bytes.len()) {
         let mut flipped = bytes.clone();
@@ -215,7 +215,7 @@ fn no_flipped_bit_and_no_cut_goes_unnoticed() {
 }
 
 #[test]
-fn a_store_that_contradicts_itself_makes_no_image() {
+fn an_inconsistent_store_makes_no_image() {
     let sound = lived().into_store();
     let of = |table, key: Vec<u8>, value: Option<Vec<u8>>| {
         let mut store = sound.clone();
@@ -223,15 +223,15 @@ fn a_store_that_contradicts_itself_makes_no_image() {
         let mut engine = engine(1, store);
         let made = image(&mut engine);
         let checked = engine.moment().map(|moment| moment.check(&identity()).is_ok());
-        assert_eq!(checked.unwrap_or(false), made.is_ok(), "what makes no image is not sound");
+        assert_eq!(checked.unwrap_or(false), made.is_ok(), "the check and the image writer agree");
         made
     };
     let row = key(1).as_bytes().to_vec();
-    assert!(of(Table::Forks, vec![1], None).is_ok(), "as it is");
+    assert!(of(Table::Forks, vec![1], None).is_ok(), "an unchanged store");
     assert!(of(Table::Rows, row.clone(), None).is_err(), "a row is missing");
     let mut other = sound.get(Table::Rows, &row).unwrap().unwrap();
     *other.last_mut().unwrap() ^= 1;
-    assert!(of(Table::Rows, row.clone(), Some(other)).is_err(), "a row is not what its hash says");
+    assert!(of(Table::Rows, row.clone(), Some(other)).is_err(), "a row does not match its hash");
     let dot = codec::decode::<Vec<Entry>>(&sound.get(Table::Rows, &row).unwrap().unwrap()).unwrap()[0].dot;
     assert!(of(Table::Dots, dot.to_bytes().to_vec(), None).is_err(), "a dot is missing");
     let ids = [Table::Tree, Table::Replicas].map(|table| {
@@ -246,13 +246,13 @@ fn a_store_that_contradicts_itself_makes_no_image() {
     });
     let node = sound.get(Table::Tree, &ids[0]).unwrap().unwrap();
     let wrong = node.iter().map(|byte| byte ^ 4).collect();
-    // The kept tree is what the root is of; a wrong node makes a root that is not that of the rows, or cannot be read.
+    // The root comes from the stored tree. A wrong node is unreadable, or gives a root that does not match the rows.
     assert!(of(Table::Tree, ids[0].clone(), Some(wrong)).is_err(), "a node is wrong");
     assert!(of(Table::Replicas, ids[1].clone(), None).is_err(), "a head is missing");
 }
 
 #[test]
-fn entries_of_any_shape_come_back_from_a_block() {
+fn entries_of_any_shape_round_trip_through_a_block() {
     let mut random = 1_u64;
     let mut draw = |below: u64| {
         random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
@@ -281,11 +281,11 @@ fn entries_of_any_shape_come_back_from_a_block() {
         }
         let bytes = gathered.encode();
         assert_eq!(entries::decode(&bytes, 3), Some(expected), "round {round}");
-        assert_eq!(entries::decode(&bytes, 0), None, "of nobody");
+        assert_eq!(entries::decode(&bytes, 0), None, "there are no authors");
         for at in (0..bytes.len()).step_by(5) {
             let mut flipped = bytes.clone();
             flipped[at] ^= 1 << (at % 8);
-            // No hash here: whatever comes of it, it ends.
+            // This layer has no checksum. Decoding only has to terminate without a panic.
             let _ = entries::decode(&flipped, 3);
         }
     }
@@ -293,8 +293,8 @@ fn entries_of_any_shape_come_back_from_a_block() {
 
 #[test]
 fn heads_have_to_be_signed() {
-    struct Nobody;
-    impl Identity for Nobody {
+    struct RejectsAll;
+    impl Identity for RejectsAll {
         fn device(&self) -> crate::id::DeviceKey {
             identity().device()
         }
@@ -313,7 +313,7 @@ fn heads_have_to_be_signed() {
         rest = left;
         Ok(given.len())
     };
-    let mut reader = ImageReader::begin(&mut source, &Nobody).unwrap();
+    let mut reader = ImageReader::begin(&mut source, &RejectsAll).unwrap();
     assert!(matches!(reader.next_part(), Ok(Some(Part::Space(_)))));
     assert!(matches!(reader.next_part(), Err(ImageError::Damaged { why, .. }) if why.contains("not signed")));
 }

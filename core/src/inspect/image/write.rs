@@ -1,4 +1,4 @@
-//! Writing an image, and not believing the store that it is made of.
+//! Writes an image, and verifies the source store while doing so.
 
 use alloc::collections::BTreeMap;
 use alloc::string::String;
@@ -20,7 +20,7 @@ use crate::store::format::{decode_dot_hash, decode_row};
 use crate::store::{STORE_FORMAT, Store, StoreError, Table};
 use crate::tree::{self, ReplicaNode};
 
-/// Makes an image of one space after the other.
+/// Writes an image, one space at a time.
 pub struct ImageWriter {
     blocks: Blocks,
     spaces: u64,
@@ -32,12 +32,12 @@ impl ImageWriter {
         Ok(Self { blocks: Blocks::begin(sink)?, spaces: 0 })
     }
 
-    /// Adds a space, and what its host keeps beside it. Tells `progress` how many rows are written, from time to time. Holds
-    /// one block, and a few words for each replica.
+    /// Adds a space and its facts. Calls `progress` periodically with the number of rows written. Keeps one block in memory, and
+    /// a few words for each replica.
     ///
     /// # Errors
-    /// What the sink says; [`StoreError::Damaged`] when the store contradicts itself: rows, index of dots, heads and root
-    /// are held against each other, so the image is only finished if it can be loaded.
+    /// An error of the sink, or [`StoreError::Damaged`] if the store is inconsistent. Rows, index of dots, heads and root are
+    /// checked against each other, so a finished image can be loaded.
     pub fn space<S: Store>(
         &mut self,
         of: &Moment<S>,
@@ -94,7 +94,7 @@ impl ImageWriter {
         Ok(About { space: of.space, made_ms, root: of.root, rows, replica, facts: facts.to_vec() })
     }
 
-    /// A table whose records are kept as they are.
+    /// Copies the records of a table unchanged.
     fn records<S: Store>(
         &mut self,
         store: &S,
@@ -185,7 +185,7 @@ fn gather(
     Ok(())
 }
 
-/// The index of dots has to name what the rows hold, and the root what the index names.
+/// Checks that the index of dots matches the rows, and that the root matches the index.
 fn hold_against<S: Store>(of: &Moment<S>, heads: &Heads, rows: &Closing) -> Result<(), StoreError> {
     let mut dots = Closing { rows: rows.rows, ..Closing::default() };
     let mut outcome = Ok(());

@@ -1,4 +1,4 @@
-//! Verification of the kept trees: everything again from the index of dots.
+//! Verifies the stored trees by recomputing them from the index of dots.
 
 use alloc::format;
 use alloc::string::String;
@@ -49,8 +49,8 @@ impl LiveTree {
         Ok(count)
     }
 
-    /// Whether as many nodes are kept as hang together below the topmost ones of the replicas. Also what is out of date
-    /// is of one piece, but for topmost nodes above one that has moved down.
+    /// Whether every stored node is reachable from the top node of a replica. This also holds for stale nodes, except for former
+    /// top nodes above one that has moved down.
     pub(crate) fn is_whole<S: Store>(
         &self,
         store: &S,
@@ -66,7 +66,7 @@ impl LiveTree {
         Ok(self.node_count(store)? == met)
     }
 
-    /// How many nodes are kept under the topmost one, or under a former one: its replica wrote on, and nobody asked since.
+    /// The number of nodes under the top node, or under a former one if the replica has written since its root was computed.
     fn kept_under<S: Store>(&self, store: &S, top: Range) -> Result<u64, StoreError> {
         for bits in (0..=top.bits / RADIX_BITS).rev().map(|level| level * RADIX_BITS) {
             let below = self.kept_below(store, Range { bits, ..top })?;
@@ -88,7 +88,7 @@ impl LiveTree {
         Ok(count)
     }
 
-    /// The live root below `top` from scratch; in words, the first kept node that says something else.
+    /// Recomputes the live root below `top`. The error describes the first stored node that differs.
     pub(crate) fn audit<S: Store>(&self, store: &S, top: Range) -> Result<[u8; 32], String> {
         let node = self.audit_node(store, top, false)?;
         Ok(node.map_or_else(|| tree::live_leaf(&[]), |node| node.hash))

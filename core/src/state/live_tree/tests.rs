@@ -1,4 +1,4 @@
-//! The kept trees against trees from scratch, over random histories of commits, questions and crashes.
+//! Compares stored trees with recomputed ones, over random histories of commits, queries and crashes.
 
 use alloc::string::String;
 use alloc::vec::Vec;
@@ -54,7 +54,7 @@ impl Arbitrary for Act {
 
 const SEQ: u64 = 8_000;
 
-/// How far a replica got, by its live and dead dots.
+/// The highest seq of each replica, over its live and dead dots.
 type Seqs = [u64; 2];
 
 fn replica(number: u8) -> ReplicaId {
@@ -137,20 +137,20 @@ properties! {
         runs(acts, tree::LEAF_DOTS, 1)
     }
 
-    fn small_leaves_too(acts: Vec<Act>) -> Result<(), String> {
+    fn a_kept_tree_with_small_leaves_is_the_tree_from_scratch(acts: Vec<Act>) -> Result<(), String> {
         runs(acts, 3, 16)
     }
 }
 
 #[test]
-fn a_root_costs_what_changed() {
+fn a_root_recomputes_only_changed_nodes() {
     let mut store = MemoryStore::new();
     let mut tree = LiveTree::open(&store, tree::LEAF_DOTS).unwrap();
     commit(&mut store, &mut tree, true, (0, 1, 7_000), true);
     tree.live_root(&store, &replica(0), SEQ).unwrap();
     let all = tree.unsaved.len();
     assert!(all > 28, "{all} nodes over 7,001 dots");
-    // Nothing is written for the sake of the tree alone: the nodes leave with the next commit.
+    // The tree causes no commit of its own. Its nodes are written with the next commit.
     commit(&mut store, &mut tree, false, (0, 300, 0), true);
     assert!(tree.unsaved.is_empty());
     tree.live_root(&store, &replica(0), SEQ).unwrap();

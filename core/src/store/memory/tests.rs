@@ -30,7 +30,7 @@ fn entry(row: u8, replica: u8, seq: u64, say: u8) -> Entry {
     Entry::new(&row_key(row), dot, Timestamp(u64::from(say)), Payload::new(vec![say; 3]).unwrap())
 }
 
-/// What happens to a store.
+/// An operation on a store.
 #[derive(Clone, Debug)]
 enum Act {
     Row { row: u8, entries: Vec<(u8, u64, u8)> },
@@ -106,7 +106,7 @@ fn seen(store: &MemoryStore, table: Table, key: &[u8], back: bool) -> Vec<(Vec<u
     all
 }
 
-/// Whether all reads around a key say what plain maps say.
+/// Whether all reads around a key match the model.
 fn alike(store: &MemoryStore, model: &Model, key: &[u8]) -> bool {
     let longer = [key, &[0]].concat();
     let keys = [key, &key[..key.len() / 2], &longer, &[], &[255; 30]];
@@ -132,7 +132,7 @@ fn apply_to(model: &mut Model, (table, key, value): Change) {
 
 properties! {
     sample = 4;
-    fn it_is_sorted_maps_of_bytes(commits: Vec<Vec<Act>>) -> bool {
+    fn the_store_behaves_like_sorted_maps_of_bytes(commits: Vec<Vec<Act>>) -> bool {
         let (mut store, mut model) = (MemoryStore::new(), Model::default());
         commits.into_iter().all(|acts| {
             // Each key occurs once in a commit.
@@ -147,7 +147,7 @@ properties! {
         })
     }
 
-    fn a_transaction_that_is_undone_leaves_what_was_there(before: Vec<Act>, after: Vec<Act>) -> bool {
+    fn a_rollback_restores_the_store(before: Vec<Act>, after: Vec<Act>) -> bool {
         let mut store = MemoryStore::new();
         before.iter().map(change).for_each(|(table, key, value)| {
             store.change(table, &key, value.as_deref());
@@ -163,7 +163,7 @@ properties! {
 }
 
 #[test]
-fn many_rows_in_any_order_are_found_and_few_bytes_are_plain() {
+fn rows_in_any_order_are_found_and_not_stored_as_plain_bytes() {
     for step in [1_u32, 7919, 9999] {
         let (mut store, mut model) = (MemoryStore::new(), Model::default());
         let numbers = (0..10_000_u32).map(|at| at * step % 10_000);

@@ -1,26 +1,24 @@
-//! What an engine was told of late: a few words about each input, in a ring. See [`crate::recording`].
+//! The flight recorder: a ring buffer with a short summary of each recent input. See [`crate::recording`].
 
 use alloc::vec::Vec;
 use core::mem::take;
 
 use crate::boundary::Input;
 use crate::codec::number::{self, apart, difference};
-use crate::engine::Engine;
-use crate::limits::{FLIGHT_CHANGES, FLIGHT_INPUTS};
-use crate::recording::{Happened, Recording, What};
-use crate::store::{Store, StoreError};
+use crate::limits::FLIGHT_INPUTS;
+use crate::recording::{Happened, What};
 
-/// See the module page. `changes` of what is in it is the arrival number of the next change.
+/// See the module page. In this buffer, `changes` is the arrival number of the next change.
 ///
-/// A device may have many spaces, and each has one of these: so it is packed, to some 6 bytes an input, in two legs, the older
-/// of which is let go whole.
+/// A device may have many spaces, each with its own recorder. So inputs are packed, to about 6 bytes each. The buffer has two
+/// halves, and drops the older half as a whole.
 #[derive(Default)]
-pub(super) struct Flight {
+pub(crate) struct Flight {
     older: Leg,
     newer: Leg,
 }
 
-/// Inputs one after the other, times and numbers of changes as differences to those before.
+/// A sequence of inputs. Times and change numbers are stored as differences to the previous input.
 #[derive(Default)]
 struct Leg {
     packed: Vec<u8>,
@@ -30,14 +28,14 @@ struct Leg {
 }
 
 impl Flight {
-    pub(super) fn note(&mut self, happened: Happened) {
+    pub(crate) fn note(&mut self, happened: Happened) {
         if self.newer.count == FLIGHT_INPUTS / 2 {
             self.older = take(&mut self.newer);
         }
         self.newer.push(happened);
     }
 
-    fn all(&self) -> Vec<Happened> {
+    pub(crate) fn all(&self) -> Vec<Happened> {
         [&self.older, &self.newer].into_iter().flat_map(Leg::read).collect()
     }
 }
@@ -64,13 +62,13 @@ impl Leg {
     }
 }
 
-/// A size that does not say what a short value is.
+/// Rounds a size up, so that it does not reveal a short value.
 const fn about(bytes: usize) -> u64 {
     bytes.next_power_of_two() as u64
 }
 
-/// What is told of an input; nothing of ticks.
-pub(super) fn words(input: &Input) -> Option<(What, u64, u64)> {
+/// The summary of an input; `None` for ticks.
+pub(crate) fn words(input: &Input) -> Option<(What, u64, u64)> {
     match input {
         Input::Connected { session, .. } => Some((What::Connected, session.0, 0)),
         Input::Received { session, frame } => Some((What::Received, session.0, about(frame.len()))),
@@ -82,35 +80,12 @@ pub(super) fn words(input: &Input) -> Option<(What, u64, u64)> {
     }
 }
 
-impl<S: Store> Engine<S> {
-    pub(super) fn fly(&mut self, (what, session, bytes): (What, u64, u64)) {
-        let (at, changes) = (self.now.mono_ms, self.space.log.bounds.next);
-        self.flight.note(Happened { at, what, session, bytes, changes });
-    }
-}
-
-impl<S: Store + Clone> Engine<S> {
-    /// What happened here of late, without what it was about: the newest changes that are durable, and the newest inputs. See
-    /// [`crate::recording`].
-    pub fn recording(&mut self) -> Result<Recording, StoreError> {
-        let (mut recording, arrivals) =
-            self.moment()?.record(FLIGHT_CHANGES, &|delta| self.space.is_revoked(&delta.last()))?;
-        recording.happened = self.flight.all();
-        let start = recording.happened.first().map_or(0, |first| first.at);
-        for happened in &mut recording.happened {
-            happened.at = happened.at.saturating_sub(start);
-            happened.changes = arrivals.partition_point(|arrival| *arrival < happened.changes) as u64;
-        }
-        Ok(recording)
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_inputs_are_remembered_as_they_were() {
+    fn the_newest_inputs_are_read_back_unchanged() {
         let happened = |n: u64| Happened {
             at: 5000 + n * 3,
             what: What::Received,
