@@ -6,13 +6,13 @@
 //! | [`objects`] | many maps in one space |
 //! | [`documents`] | a text, and many documents in one space |
 //! | [`alone`] | the same types as standalone values, without an engine |
-//! | [`least`] | a baseline: the minimal work for the same guarantees |
+//! | [`signing`] | the cost of a signature and of a content hash |
 
 mod alone;
 mod documents;
-mod least;
 mod objects;
 mod replica;
+mod signing;
 
 use std::process::ExitCode;
 
@@ -22,15 +22,13 @@ use rejoin_benches::workload;
 use rejoin_benches::{closed, host};
 
 use crate::alone::{CounterAlone, MapAlone, SetAlone};
-use crate::least::{CounterLeast, MapLeast, SetLeast};
 use crate::replica::{CounterReplica, MapReplica, SetReplica};
 
 fn main() -> ExitCode {
     program::main(run)
 }
 
-/// The suffix of a workload selects a variant: `-alone` for standalone values, `-least` for the baseline, and `-closed` for
-/// a closed space.
+/// The suffix of a workload selects a variant: `-alone` for standalone values, and `-closed` for a closed space.
 fn run(task: &Task) -> Option<Measures> {
     host::keep_log(task.log);
     if let Some(workload) = task.workload.strip_suffix("-closed") {
@@ -40,9 +38,7 @@ fn run(task: &Task) -> Option<Measures> {
     }
     match task.workload.as_str() {
         "objects" => Some(objects::sync(task)),
-        "signing" => Some(least::signing()),
-        "W2-least" => Some(workload::set::<SetLeast>(task)),
-        "W3-least" => Some(workload::counter::<CounterLeast>(task)),
+        "signing" => Some(signing::signing()),
         "W6" => Some(documents::many(task)),
         "W9" => Some(workload::text::<documents::Text>(task)),
         "W2" => Some(workload::set::<SetReplica>(task)),
@@ -52,10 +48,6 @@ fn run(task: &Task) -> Option<Measures> {
         alone if alone.ends_with("-alone") => {
             let workload = alone.trim_end_matches("-alone").to_owned();
             workload::map::<MapAlone>(&Task { workload, ..task.clone() })
-        }
-        least if least.ends_with("-least") => {
-            let workload = least.trim_end_matches("-least").to_owned();
-            workload::map::<MapLeast>(&Task { workload, ..task.clone() })
         }
         _ => workload::map::<MapReplica>(task),
     }

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use crate::Amount;
 use crate::goal::{Better, Goal, human};
 use crate::machine;
-use crate::plan::{Case, LEAST, Metric, Section};
+use crate::plan::{Case, Metric, Section};
 use crate::run::Outcomes;
 
 impl Goal {
@@ -53,19 +53,6 @@ Bytes and messages are exact. Each program verifies its result, by reading all r
 `rejoin` is the engine with signatures, hashes and its log. `rejoin value` is the same data type without an engine.
 ";
 
-const ROOM: &str = "
-## Distance from a minimal implementation
-
-The speed goals are ratios to peers that do not sign, and mostly do not hash. *Least* is a baseline that does only the work that
-rejoin's guarantees require. It indexes each row by key and by dot in `BTreeMap`s, hashes it, signs every 1,000 rows and computes
-a root hash. It has no memory overlay, log, failing transactions or events. rejoin cannot reach a goal above this baseline.
-
-Signatures alone exceed two more goals: the 15 verifications in W3's merge, and the two signatures and verifications in W13.
-
-| workload | what | rejoin | goal | least |
-|---|---|--:|--:|--:|
-";
-
 const MISSING: &str = "
 ## Features
 
@@ -100,7 +87,6 @@ pub(crate) fn page(sections: &[Section], outcomes: &Outcomes, amount: Amount) ->
     }
     page.push_str(METHOD);
     page.push_str(&summary(sections, outcomes));
-    page.push_str(&room(sections, outcomes));
     let pictured = sections.len() > 1;
     for section in sections {
         page.push_str(&table(section, outcomes));
@@ -167,26 +153,6 @@ fn summary(sections: &[Section], outcomes: &Outcomes) -> String {
         let _ = writeln!(text, "* {places}: {why}.");
     }
     text
-}
-
-/// Compares the goals with the minimal baseline.
-fn room(sections: &[Section], outcomes: &Outcomes) -> String {
-    let mut text = String::new();
-    for (section, case, metric) in goals(sections) {
-        let figure = |who| outcomes.figure(&case.key(), who, metric.name);
-        let bound = metric.goal.bound(metric.better, (case, metric.name), outcomes);
-        // Only speeds are shown: the baseline stores nothing but its rows.
-        let Some(((least, ours), bound)) = figure(LEAST).zip(figure(metric.who)).zip(bound) else { continue };
-        if metric.better == Better::More {
-            let [ours, bound, least] = [ours, bound, least].map(human);
-            let _ = writeln!(
-                text,
-                "| {} | {}, {} | {ours} | {bound} | {least} |",
-                section.id, metric.label, case.label
-            );
-        }
-    }
-    if text.is_empty() { text } else { format!("{ROOM}{text}") }
 }
 
 /// Every figure that has a goal.
