@@ -4,9 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
 
 use crate::input::Place;
 
@@ -61,7 +60,7 @@ impl Spool {
     fn end_run(&mut self) -> io::Result<()> {
         let (bytes, mut records) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.unsorted));
         records.sort_unstable_by_key(|record| (record.object, &bytes[record.key.clone()], record.place));
-        let (start, mut out) = (self.file.stream_position()?, BufWriter::new(&self.file));
+        let (start, mut out) = (self.file.seek(SeekFrom::End(0))?, BufWriter::new(&self.file));
         records.into_iter().try_for_each(|unsorted| out.write_all(&bytes[unsorted.record]))?;
         self.runs.push(start..out.stream_position()?);
         Ok(())
@@ -84,7 +83,8 @@ struct Run<'a>(&'a File, Range<u64>);
 impl Read for Run<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let most = usize::try_from(self.1.end - self.1.start).unwrap_or(usize::MAX).min(buffer.len());
-        self.0.read_at(&mut buffer[..most], self.1.start).inspect(|count| self.1.start += *count as u64)
+        self.0.seek(SeekFrom::Start(self.1.start))?;
+        self.0.read(&mut buffer[..most]).inspect(|count| self.1.start += *count as u64)
     }
 }
 
