@@ -6,8 +6,8 @@ use thiserror::Error;
 /// Invalid encoded data. Nothing was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum CodecError {
-    /// The bytes do not decode: cut off, too long, or over a bound of [`crate::limits`].
-    #[error("the bytes do not decode: they are cut off, damaged or over a limit")]
+    /// The bytes do not decode: truncated, too long, or over a limit in [`crate::limits`].
+    #[error("the bytes do not decode: they are truncated, damaged or over a limit")]
     Malformed,
     /// The bytes decode, but they are not the one canonical encoding of what they mean.
     #[error("the bytes are not the canonical encoding of their content")]
