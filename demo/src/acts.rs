@@ -13,7 +13,7 @@ use crate::control::{Control, Failed};
 use crate::hands::{Plan, SPACE};
 use crate::options::Options;
 use crate::stage::{A, B, C, NAMES, Stage};
-use crate::workload::{AIRPORTS, Hand, Share};
+use crate::workload::{AIRPORTS, Hand, Share, VISITED};
 
 /// Concurrent writers per node. Each waits for its replies, so several are needed to keep the disk busy.
 const HANDS: u64 = 3;
@@ -108,6 +108,7 @@ pub(crate) async fn together(stage: &Stage, options: &Options) -> Result<()> {
         (0..NAMES.len()).map(|node| edit(stage, options, node, plan, move |hand| share(node, hand))),
     )
     .await?;
+    stage.side(C).once(Phase::Together as u64, &contested("add")).await?;
     let root = stage.settle(&[A, B, C]).await?;
     stage.board.states("in sync");
     let edits = stage.board.writes() - before;
@@ -130,6 +131,11 @@ pub(crate) async fn apart(stage: &Stage, options: &Options) -> Result<()> {
     for (node, name) in NAMES.iter().enumerate() {
         let mark = json!({ "map": MARKS, "put": name, "value": "was here" });
         stage.side(node).once(Phase::Apart as u64, &[mark]).await?;
+    }
+    // A adds present elements again, one alone and two in a transaction. C removes them, and the adds must win.
+    let again = contested("add");
+    for (node, edits) in [(A, &again[..1]), (A, &again[1..]), (C, &contested("rm")[..])] {
+        stage.side(node).once(Phase::Apart as u64, edits).await?;
     }
     let plan = plan(Phase::Apart, options.seconds, options);
     // A and B split the rows between them. C edits all rows.
@@ -158,6 +164,11 @@ pub(crate) async fn apart(stage: &Stage, options: &Options) -> Result<()> {
     });
     stage.board.done(&words, value);
     Ok(())
+}
+
+/// Edits of three set elements that conflict in every run. In a short run, random edits rarely do.
+fn contested(verb: &str) -> [Value; 3] {
+    ["north", "south", "west"].map(|place| json!({ "set": VISITED, verb: place }))
 }
 
 /// Runs the writers of a node, each on its share of the rows.

@@ -75,12 +75,14 @@ impl Side<'_> {
 }
 
 /// Sends one edit as its own command, or several as a transaction.
+///
+/// The checker counts every add to a set as a write. Without `--force`, a node skips the add of a present element.
 async fn send(control: &mut Control, edits: &[Value]) -> Result<(), Failed> {
     match edits {
         [edit] => control.ask(&workload::command(SPACE, edit), None).await?,
         edits => {
             let lines: Vec<String> = edits.iter().map(Value::to_string).collect();
-            control.ask(&["batch", SPACE, "-"], Some(&lines.join("\n"))).await?
+            control.ask(&["batch", SPACE, "-", "--force"], Some(&lines.join("\n"))).await?
         }
     };
     Ok(())

@@ -147,6 +147,9 @@ pub(crate) fn command(space: &str, edit: &Value) -> Vec<String> {
         }
     }
     words.extend(edit.get("value").map(Value::to_string));
+    if edit["set"].is_string() && edit["add"].is_string() {
+        words.push("--force".to_owned());
+    }
     words
 }
 
