@@ -15,6 +15,7 @@ const MAY_USE: &[(&str, &[&str], &[&str])] = &[
     ("rejoin-document", &["rejoin-core", "rejoin-js"], &[]),
     ("rejoin-network", &["rejoin-core", "rejoin-js", "rejoin-net"], &[]),
     ("rejoin-same", &["rejoin-core", "rejoin-sim"], &[]),
+    ("rejoin-agree", &["rejoin", "rejoin-core", "rejoin-net"], &["rejoin", "rejoin-testkit"]),
     ("rejoin-demo", &[], &[]),
     ("rejoin-cli", &["rejoin", "rejoin-core", "rejoin-demo", "rejoin-net"], &["rejoin-testkit"]),
     ("rejoin-desktop", &["rejoin"], &[]),
