@@ -131,7 +131,17 @@ impl Bridge {
         spawn(bridge.clone().run_commands(orders));
         let opener = bridge.opener();
         let watches = Watches { peers: peers_watch, listening, kept, capacity };
-        (Network { local, commands, opener, routes, faults: Faults::default(), watches }, bridge)
+        let network = Network {
+            local,
+            commands,
+            opener,
+            routes,
+            faults: Faults::default(),
+            watches,
+            #[cfg(not(target_family = "wasm"))]
+            calls: Default::default(),
+        };
+        (network, bridge)
     }
 
     /// Reports that a peer has connected.

@@ -7,6 +7,8 @@
 //! tabs of a browser or a test. A [`gateway`] connects the two.
 
 pub mod bridge;
+#[cfg(not(target_family = "wasm"))]
+pub mod calls;
 mod capacity;
 pub mod gateway;
 mod pipe;
@@ -106,6 +108,8 @@ pub struct Network {
     pub(crate) routes: Arc<Routes>,
     pub(crate) faults: Faults,
     pub(crate) watches: Watches,
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) calls: calls::Calls,
 }
 
 /// The state that the carrier publishes.

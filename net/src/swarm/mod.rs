@@ -50,10 +50,28 @@ impl Network {
     /// would compile libp2p's generic code again.
     fn start(keys: Keypair, settings: &Settings) -> Result<Self, NetworkError> {
         let routes = Arc::new(Routes::default());
-        let ((commands, asked), (opener, opens)) = (mpsc::channel(COMMANDS), opener::new());
-        let (task, watches) = Task::new(keys, settings, routes.clone(), Orders { opens, commands: asked })?;
+        let ((commands, asked), (requests, opens)) = (mpsc::channel(COMMANDS), mpsc::channel(COMMANDS));
+        #[cfg(not(target_family = "wasm"))]
+        let calls = opener::calls(requests.clone());
+        let opener = opener::new(requests);
+        let orders = Orders {
+            opens,
+            commands: asked,
+            #[cfg(not(target_family = "wasm"))]
+            server: calls.server.clone(),
+        };
+        let (task, watches) = Task::new(keys, settings, routes.clone(), orders)?;
         let local = task.local();
         spawn(task.run());
-        Ok(Self { local, commands, opener, routes, faults: settings.faults(), watches })
+        Ok(Self {
+            local,
+            commands,
+            opener,
+            routes,
+            faults: settings.faults(),
+            watches,
+            #[cfg(not(target_family = "wasm"))]
+            calls,
+        })
     }
 }

@@ -6,6 +6,7 @@
 //! | `/rejoin/sync/2` | the same, and the frames of `driver/mesh.rs` |
 //! | `/rejoin/shared/1` | Yamux, whose streams are those of `/rejoin/sync/2` |
 //! | `/rejoin/full/1` | the notice that a node has no place for the peer |
+//! | `/rejoin/call/1` | the requests and answers of `network/calls` |
 //!
 //! Yamux breaks a connection at 512 streams, and QUIC stops at 256. So only the first spaces get a stream of the connection,
 //! and further ones share a stream.
@@ -30,16 +31,19 @@ use tokio::sync::oneshot;
 use super::muxer::{Muxer, muxer};
 use crate::network::Stream;
 
-static PROTOCOLS: [StreamProtocol; 4] = [
+static PROTOCOLS: &[StreamProtocol] = &[
     StreamProtocol::new("/rejoin/sync/2"),
     StreamProtocol::new("/rejoin/sync/1"),
     StreamProtocol::new("/rejoin/shared/1"),
     StreamProtocol::new("/rejoin/full/1"),
+    #[cfg(not(target_family = "wasm"))]
+    StreamProtocol::new("/rejoin/call/1"),
 ];
 const SYNC: usize = 0;
 const RELEASED_SYNC: usize = 1;
 const SHARED: usize = 2;
 const FULL: usize = 3;
+const CALL: usize = 4;
 
 /// Sync streams that are opened on the connection itself, those of both sides together.
 const DIRECT: usize = 200;
@@ -54,6 +58,8 @@ const MOST_SHARED: usize = 128;
 pub(super) enum Purpose {
     Sync,
     Notice,
+    #[cfg(not(target_family = "wasm"))]
+    Call,
 }
 
 /// A request for a stream.
@@ -159,7 +165,11 @@ impl Handler {
     fn open_asked(&mut self, cx: &mut Context<'_>) -> Option<Event> {
         while let Some(open) = self.asked.pop_front() {
             if open.purpose == Purpose::Notice {
-                return Some(Self::request(&PROTOCOLS[FULL..], Some(open)));
+                return Some(Self::request(&PROTOCOLS[FULL..CALL], Some(open)));
+            }
+            #[cfg(not(target_family = "wasm"))]
+            if open.purpose == Purpose::Call {
+                return Some(Self::request(&PROTOCOLS[CALL..], Some(open)));
             }
             if Arc::strong_count(&self.direct) <= if self.is_released { RELEASED_DIRECT } else { DIRECT } {
                 let first = if self.is_released { RELEASED_SYNC } else { SYNC };
@@ -202,6 +212,10 @@ impl Handler {
     }
 
     fn stream(&mut self, stream: libp2p::Stream, protocol: &StreamProtocol) -> Stream {
+        #[cfg(not(target_family = "wasm"))]
+        if *protocol == PROTOCOLS[CALL] {
+            return Stream::new(stream);
+        }
         self.is_released |= *protocol == PROTOCOLS[RELEASED_SYNC];
         Stream::new(stream).with_mesh(*protocol == PROTOCOLS[SYNC]).counted(&self.direct)
     }
@@ -217,7 +231,7 @@ impl ConnectionHandler for Handler {
     type OutboundOpenInfo = Option<Open>;
 
     fn listen_protocol(&self) -> SubstreamProtocol<Protocols> {
-        let protocols = if self.own_is_released { &PROTOCOLS[RELEASED_SYNC..SHARED] } else { &PROTOCOLS };
+        let protocols = if self.own_is_released { &PROTOCOLS[RELEASED_SYNC..SHARED] } else { PROTOCOLS };
         SubstreamProtocol::new(Protocols(protocols), ())
     }
 
@@ -242,6 +256,10 @@ impl ConnectionHandler for Handler {
                 ..
             }) => {
                 let stream = self.stream(stream, &protocol);
+                #[cfg(not(target_family = "wasm"))]
+                if protocol == PROTOCOLS[CALL] {
+                    return self.accepted.push_back((Purpose::Call, stream));
+                }
                 if protocol == PROTOCOLS[FULL] {
                     self.accepted.push_back((Purpose::Notice, stream));
                 } else if protocol != PROTOCOLS[SHARED] {

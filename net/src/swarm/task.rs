@@ -45,6 +45,8 @@ const PER_PEER: usize = 4;
 pub(super) struct Orders {
     pub(super) opens: mpsc::Receiver<(PeerId, Open)>,
     pub(super) commands: mpsc::Receiver<Command>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) server: Arc<crate::network::calls::Server>,
 }
 
 pub(super) struct Task {
@@ -299,6 +301,8 @@ impl Task {
             (Some(_), Purpose::Sync) => self.routes.welcome(peer, stream, self.patience),
             (Some(connected), Purpose::Notice) if connected.we_dialled => self.door.read_notice(peer, stream),
             (Some(_), Purpose::Notice) => {}
+            #[cfg(not(target_family = "wasm"))]
+            (Some(_), Purpose::Call) => self.orders.server.welcome(peer, stream),
         }
     }
 

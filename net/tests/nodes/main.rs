@@ -1,5 +1,6 @@
 //! Nodes on the loopback interface: meshes that gossip, streams that die, peers that lie, and many rows.
 
+mod calls;
 mod carried;
 mod costs;
 mod full_mesh;

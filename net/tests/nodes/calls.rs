@@ -1,0 +1,90 @@
+//! Requests and answers of further protocols.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use libp2p::identity::Keypair;
+use rejoin_net::Multiaddr;
+use rejoin_net::network::calls::{CallError, Protocol};
+use rejoin_net::network::{Network, Settings};
+
+use crate::support::PATIENCE;
+
+const ECHO: Protocol = Protocol::new("/test/echo/1", 100_000);
+
+/// A listening node, its address, and a node that can dial it.
+async fn pair() -> (Network, Multiaddr, Network) {
+    let listen = vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
+    let join = |settings| Network::join(Keypair::generate_ed25519(), settings);
+    let hub = join(Settings { listen, ..Settings::quiet() }).await.expect("it listens");
+    let address = hub.listening().borrow()[0].clone();
+    (hub, address, join(Settings::quiet()).await.expect("it starts"))
+}
+
+#[tokio::test]
+async fn each_of_many_calls_gets_its_own_answer_and_names_its_caller() {
+    let (hub, address, device) = pair().await;
+    let _serving =
+        hub.serve(ECHO, |_| true, |peer, request| async move { [peer.to_bytes(), request].concat() });
+    device.call_at(&address, ECHO, b"", PATIENCE).await.expect("it dials");
+    let calls = (0..200_u8).map(async |number| {
+        let request = vec![number; usize::from(number) * 100];
+        let answer = device.call(hub.local(), ECHO, &request, PATIENCE).await;
+        assert_eq!(answer, Ok([device.local().to_bytes(), request].concat()));
+    });
+    futures::future::join_all(calls).await;
+    let _back = device.serve(ECHO, |_| true, |_, request| async move { request });
+    assert_eq!(hub.call(device.local(), ECHO, b"back", PATIENCE).await, Ok(b"back".to_vec()));
+    assert_eq!(device.call(device.local(), ECHO, b"own", PATIENCE).await, Ok(b"own".to_vec()));
+}
+
+#[tokio::test]
+async fn a_refused_call_says_why_and_runs_no_handler() {
+    let (hub, address, device) = pair().await;
+    let call = async |request: &[u8]| device.call_at(&address, ECHO, request, PATIENCE).await;
+    assert!(matches!(device.call(hub.local(), ECHO, b"", PATIENCE).await, Err(CallError::Unreachable(_))));
+    assert_eq!(call(b"a").await, Err(CallError::NotServed));
+    let runs = Arc::new(AtomicUsize::new(0));
+    let serve = |admits: bool| {
+        let runs = runs.clone();
+        hub.serve(
+            ECHO,
+            move |_| admits,
+            move |_, request| {
+                runs.fetch_add(1, Ordering::SeqCst);
+                async move { request }
+            },
+        )
+    };
+    let serving = serve(true);
+    assert_eq!(call(b"a").await, Ok(b"a".to_vec()));
+    assert_eq!(call(&vec![0; 100_001]).await, Err(CallError::TooLarge { bytes: 100_001, most: 100_000 }));
+    let wider = Protocol::new("/test/echo/1", 200_000);
+    assert!(device.call(hub.local(), wider, &vec![0; 100_001], PATIENCE).await.is_err());
+    assert_eq!(call(b"a").await, Ok(b"a".to_vec()));
+    drop(serving);
+    assert_eq!(call(b"a").await, Err(CallError::NotServed), "also on a stream that was in use");
+    let _serving = serve(false);
+    assert_eq!(call(&vec![0; 100_000]).await, Err(CallError::Denied));
+    assert_eq!(runs.load(Ordering::SeqCst), 2);
+}
+
+#[tokio::test]
+async fn a_late_answer_is_not_taken_for_that_of_the_next_call() {
+    let (hub, address, device) = pair().await;
+    let _serving = hub.serve(
+        ECHO,
+        |_| true,
+        |_, request| async move {
+            if request == b"slow" {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+            request
+        },
+    );
+    device.call_at(&address, ECHO, b"", PATIENCE).await.expect("it dials");
+    let late = device.call(hub.local(), ECHO, b"slow", Duration::from_millis(20)).await;
+    assert!(matches!(late, Err(CallError::NoAnswer(_))), "{late:?}");
+    assert_eq!(device.call(hub.local(), ECHO, b"next", PATIENCE).await, Ok(b"next".to_vec()));
+}
