@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use rejoin_core::clock::Timestamp;
 use rejoin_core::crdt::{JobId, ListView, Place};
-use rejoin_core::row::{Entry, Kind, ReadRows, RowKey};
+use rejoin_core::row::{Entry, Kind, ReadRows, RowKey, StampedRecord};
 use rejoin_core::value::decode_element;
 use rejoin_core::{ReplicaId, Value};
 use rejoin_net::replica::{News, Replica};
@@ -92,7 +92,7 @@ fn report(changes: impl Iterator<Item = Result<Change>>, mut has_missed: bool) -
 /// The user-visible key of a row within its object.
 pub(crate) fn key_of(row: &RowKey) -> Option<Value> {
     match row.kind() {
-        Kind::OR_SET | Kind::LWW_MAP => decode_element(row.element()).ok(),
+        Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE => decode_element(row.element()).ok(),
         Kind::LIST => ListView::item_of(row).map(|id| Value::from(id.to_string())),
         Kind::LOG => Place::from_bytes(row.element()).map(|place| Value::from(place.to_string())),
         Kind::QUEUE => JobId::of(row).map(|(id, _)| Value::from(id.to_string())),
@@ -106,10 +106,18 @@ pub(crate) fn value_of(row: &RowKey, entry: &Entry) -> Value {
         Kind::OR_SET | Kind::PN_COUNTER | Kind::G_COUNTER | Kind::BOUNDED_COUNTER | Kind::DOCUMENT => {
             Value::Bool(true)
         }
+        Kind::TABLE => record_of(row, std::slice::from_ref(entry)).unwrap_or(Value::Null),
         Kind::LIST => ListView::value_of(entry).unwrap_or(Value::Bool(true)),
         Kind::QUEUE if JobId::of(row).is_none_or(|(_, is_state)| is_state) => Value::Bool(true),
         _ => Value::decode(entry.payload.value()).unwrap_or(Value::Null),
     }
+}
+
+/// The record that the live entries of a table's row show together. `None` for other kinds.
+pub(crate) fn record_of(row: &RowKey, entries: &[Entry]) -> Option<Value> {
+    (row.kind() == Kind::TABLE)
+        .then(|| StampedRecord::of(entries))?
+        .map(|record| Value::Map(record.into_fields()))
 }
 
 fn describe(replica: &Replica, row: &RowKey) -> Result<Change> {
@@ -117,7 +125,7 @@ fn describe(replica: &Replica, row: &RowKey) -> Result<Change> {
     let newest = entries.iter().max_by_key(|entry| entry.rank());
     let kind = row.kind();
     let key = key_of(row);
-    let value = newest.map(|entry| value_of(row, entry));
+    let value = record_of(row, &entries).or_else(|| newest.map(|entry| value_of(row, entry)));
     let (author, time) = (newest.map(|entry| entry.dot.replica), newest.map(|entry| entry.timestamp()));
     Ok(Change::Row { kind, path: row.path().to_owned(), key, value, author, time })
 }

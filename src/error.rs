@@ -307,7 +307,8 @@ pub enum Error {
     /// The path already holds an object of another kind. Concurrent first writes on different devices are not rejected:
     /// both objects then exist.
     #[error(
-        "`{path}` is a {is} on this device, and you asked for a {asked}: use it as a {is}, or choose another path"
+        "`{path}` is a {is} on this device, and you asked for a {asked}: use it as a {is}, or choose another path{}",
+        if (*is, *asked) == (Kind::LWW_MAP, Kind::TABLE) { "; `adopt` copies a map into a table at the same path" } else { "" }
     )]
     WrongKind {
         /// The path.

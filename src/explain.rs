@@ -181,7 +181,7 @@ impl Space {
             _ => "",
         };
         Ok(match kind {
-            Kind::OR_SET | Kind::LWW_MAP => encode_element(key).ok(),
+            Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE => encode_element(key).ok(),
             Kind::LOG => text.parse::<Place>().ok().map(|place| place.to_bytes().to_vec()),
             Kind::QUEUE => text.parse::<JobId>().ok().map(|job| job.as_bytes().to_vec()),
             Kind::LIST => {
@@ -245,6 +245,9 @@ const fn rule(kind: Kind) -> &'static str {
     match kind {
         Kind::LWW_MAP | Kind::LWW_REGISTER => {
             "a write takes the place of what its writer had seen; of writes made apart the one with the latest time shows"
+        }
+        Kind::TABLE => {
+            "records written apart merge field by field; in each field the latest change shows, and an edit wins over a removal"
         }
         Kind::MV_REGISTER => {
             "a write takes the place of what its writer had seen; writes made apart all show"

@@ -16,7 +16,7 @@ use tokio::sync::broadcast::error::RecvError;
 use serde::de::DeserializeOwned;
 
 use crate::causal::millis_of;
-use crate::changes::{key_of, value_of};
+use crate::changes::{key_of, record_of, value_of};
 use crate::handles::typed;
 use crate::{Error, Result, Snapshot, Space};
 
@@ -56,7 +56,7 @@ impl Scope {
 pub struct Shown {
     /// The winning value. It is just `true` for sets, counters, documents and the positions of list items.
     pub value: Value,
-    /// Concurrent values that did not win.
+    /// Concurrent values that did not win. A record of a table has none: its value is the merged record.
     pub others: Vec<Value>,
     /// The author of the winning value.
     pub author: ReplicaId,
@@ -66,7 +66,7 @@ pub struct Shown {
 
 /// The change of one row in one commit.
 ///
-/// It describes changes of sets, maps, registers, flags and logs in full. For counters, lists and documents it only
+/// It describes changes of sets, maps, tables, registers, flags and logs in full. For counters, lists and documents it only
 /// signals a change: read the object to get its new state.
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
@@ -329,6 +329,7 @@ fn changed(
 
 fn shown(row: &RowKey, entries: &[Entry]) -> Option<Shown> {
     let newest = entries.iter().max_by_key(|entry| entry.rank())?;
-    let mut others = Value::distinct([newest].into_iter().chain(entries).map(|entry| value_of(row, entry)));
+    let values = || Value::distinct([newest].into_iter().chain(entries).map(|entry| value_of(row, entry)));
+    let mut others = record_of(row, entries).map_or_else(values, |record| vec![record]);
     Some(Shown { value: others.remove(0), others, author: newest.dot.replica, time: newest.timestamp() })
 }

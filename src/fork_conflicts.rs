@@ -9,7 +9,7 @@ use std::ops::ControlFlow;
 
 use rejoin_core::clock::Timestamp;
 use rejoin_core::crdt::{OnceKey, OnceView};
-use rejoin_core::row::{Entry, Kind, ReadRows, RowKey, WriteRows};
+use rejoin_core::row::{Entry, Kind, Object, ReadRows, RowKey, StampedRecord, WriteRows};
 use rejoin_core::{ReplicaId, Value, codec};
 
 use crate::changes::{key_of, value_of};
@@ -50,6 +50,12 @@ impl Lost {
             entry: entry.clone(),
             record,
         }
+    }
+
+    /// The key and the record, if the write belongs to this table.
+    pub(crate) fn record_of(&self, table: &Object) -> Option<(&Value, StampedRecord)> {
+        let key = self.key.as_ref().filter(|_| Object::new(self.kind, &self.path).as_ref() == Ok(table))?;
+        Some((key, StampedRecord::decode(&self.entry.payload).ok()?))
     }
 }
 

@@ -3,7 +3,7 @@
 //! Each kind is a separate namespace. If two offline devices create a counter and a set at one path, both survive the
 //! sync, because dropping either would lose data. But a local write of the set `likes`, where a counter `likes` exists,
 //! is a mistake. So only the first write of an object is checked. An object that has rows, from any device, is always
-//! writable.
+//! writable. So is a table that has adopted the map at its path.
 
 use std::ops::ControlFlow;
 
@@ -11,6 +11,7 @@ use rejoin_core::engine::Transaction;
 use rejoin_core::row::{Kind, Object, ReadRows};
 use rejoin_net::replica::Storage;
 
+use crate::handles::is_adopted;
 use crate::{Error, Result};
 
 /// Rejects the first write of an object if another kind has rows at its path.
@@ -21,7 +22,12 @@ pub(crate) fn check_first(rows: &Transaction<'_, Storage>, object: &Object) -> R
     let row = object.row(&[])?;
     let others = Kind::KNOWN.iter().map(|(kind, _)| *kind);
     for kind in others.filter(|kind| ![row.kind(), Kind::ONCE].contains(kind)) {
-        if has_rows(rows, &Object::new(kind, row.path())?)? {
+        let is_successor = || {
+            Ok::<_, Error>(
+                (kind, row.kind()) == (Kind::LWW_MAP, Kind::TABLE) && is_adopted(rows, row.path())?,
+            )
+        };
+        if has_rows(rows, &Object::new(kind, row.path())?)? && !is_successor()? {
             return Err(Error::WrongKind { path: row.path().to_owned(), is: kind, asked: row.kind() });
         }
     }

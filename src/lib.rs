@@ -1,4 +1,4 @@
-//! The rejoin library. Start with [`Node`], [`Space`] and [`Map`].
+//! The rejoin library. Start with [`Node`], [`Space`] and [`Table`].
 //!
 //! The project's README follows. Its examples run as tests, and its links lead to files of the repository.
 //!
@@ -49,6 +49,7 @@ mod workflow;
 #[doc = include_str!("../docs/testing.md")]
 #[doc = include_str!("../docs/tutorial.md")]
 #[doc = include_str!("../docs/types/index.md")]
+#[doc = include_str!("../docs/types/table.md")]
 #[doc = include_str!("../docs/types/values.md")]
 mod pages {}
 
@@ -62,8 +63,9 @@ pub use explain::{Author, Ended, Explained, Why, Wrote};
 pub use feed::{Anew, Changed, Feed, Page, Scope, Shown, Step};
 pub use fork_conflicts::Lost;
 pub use handles::{
-    BoundedCounter, Checkpoints, Counter, Flag, Index, Job, Line, List, LiveMap, Log, Map, MultiRegister,
-    Query, Queue, Register, RowChange, RowChanges, Set, Trim, Unreadable,
+    Adopted, BoundedCounter, Checkpoints, Counter, Duplicate, Flag, Index, Job, Line, List, LiveMap,
+    LiveQuery, Log, Map, MultiRegister, Plan, Query, Queue, RecordPage, Register, ResultChange, RowChange,
+    RowChanges, Set, Table, TableBatch, TableQuery, Trim, Unreadable,
 };
 #[cfg(feature = "document")]
 pub use handles::{Document, TextEdits, TextWatch};

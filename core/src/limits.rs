@@ -95,6 +95,8 @@ pub const FLIGHT_INPUTS: usize = 1024;
 pub const FLIGHT_CHANGES: usize = 10_000;
 /// Deepest nesting of a [`crate::Value`]. Decoding recurses, so this also bounds the stack.
 pub const VALUE_DEPTH: usize = 32;
+/// Separately changed fields in one record of a table.
+pub const RECORD_WRITES: usize = 1024;
 /// How far, in milliseconds, a remote timestamp may pull the local clock ahead of the wall clock.
 pub const CLOCK_AHEAD_MS: u64 = 60_000;
 /// Maximum bytes of killed rows that are kept with one delta of a closed space, in case the delta is revoked later.

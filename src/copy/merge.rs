@@ -88,7 +88,7 @@ impl Copier {
     fn row_here(&self, key: &RowKey) -> Result<RowKey> {
         let spellings = decode_element(key.element())
             .ok()
-            .filter(|_| key.kind() == Kind::LWW_MAP)
+            .filter(|_| key.kind().has_keys())
             .and_then(|it| it.spellings());
         for spelling in spellings.iter().flatten() {
             let row = key.object().row(&encode_element(spelling)?)?;

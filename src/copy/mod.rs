@@ -5,8 +5,9 @@ mod restore;
 
 use std::collections::BTreeMap;
 
+use rejoin_core::crdt::TableView;
 use rejoin_core::engine::WriteError;
-use rejoin_core::row::{Entry, Kind, ReadRows, RowKey, WriteRows, expiry};
+use rejoin_core::row::{Entry, Kind, ReadRows, RowKey, StampedRecord, WriteRows, expiry};
 use tokio::runtime::Handle;
 
 use crate::{Result, Space};
@@ -64,7 +65,12 @@ impl Copier {
     }
 
     fn push(&mut self, key: RowKey, entries: &[Entry]) -> Result<()> {
-        let Some(entry) = shown(&key, entries).cloned() else { return Ok(()) };
+        let Some(mut entry) = shown(&key, entries).cloned() else { return Ok(()) };
+        if let Some(record) =
+            StampedRecord::of(entries).filter(|_| key.kind() == Kind::TABLE && entries.len() > 1)
+        {
+            entry.payload = record.encode()?;
+        }
         self.bytes += key.as_bytes().len() + entry.payload.len();
         self.page.push((key, entry));
         if self.page.len() >= ROWS || self.bytes >= BYTES { self.flush() } else { Ok(()) }
@@ -90,6 +96,22 @@ impl Copier {
         }
         let (live, replaces) = (ReadRows::entries(rows, &key)?, self.replaces);
         let counts = self.counts(key.path(), key.kind());
+        let records = (key.kind() == Kind::TABLE)
+            .then(|| StampedRecord::of(&live).zip(StampedRecord::decode(&entry.payload).ok()));
+        if let Some((here, there)) = records.flatten() {
+            let (shown, united) = (here.fields(), here.unite(there.clone()));
+            if shown == there.into_fields() {
+                counts.equal += 1;
+            } else if !replaces || shown == united.fields() {
+                counts.kept += 1;
+            } else {
+                counts.changed += 1;
+                if self.run == Run::Write {
+                    TableView::absorb(rows, key, united)?;
+                }
+            }
+            return Ok(());
+        }
         let (count, writes) = match shown(&key, &live) {
             None => (&mut counts.added, true),
             Some(here) if here.payload == entry.payload => (&mut counts.equal, false),

@@ -21,7 +21,7 @@ pub struct Unreadable {
     pub kind: Kind,
     /// The path of its object.
     pub path: String,
-    /// The key in a map, the element of a set, or the id of an item, line or job as text. `None` for a register.
+    /// The key in a map or a table, the element of a set, or the id of an item, line or job as text. `None` for a register.
     pub key: Option<Value>,
     /// The deserialization error.
     pub cause: ValueError,
@@ -99,7 +99,7 @@ impl Decoder {
     /// An element of a set, or a key of a map in the spelling that `K` reads.
     pub(crate) fn key<K: DeserializeOwned>(&self, key: &Value) -> Result<K, Unreadable> {
         from_ref(key).or_else(|cause| {
-            let spellings = key.spellings().filter(|_| self.0.kind() == Kind::LWW_MAP);
+            let spellings = key.spellings().filter(|_| self.0.kind().has_keys());
             let other = spellings.iter().flatten().find_map(|other| from_ref(other).ok());
             other.ok_or_else(|| self.unreadable(Some(key), cause))
         })

@@ -5,11 +5,12 @@ use std::collections::BTreeSet;
 use std::ops::ControlFlow;
 
 use rejoin_core::Value;
-use rejoin_core::crdt::Keys;
+use rejoin_core::crdt::{Keys, LwwMapView};
 use rejoin_core::value::{ValueError, from_ref};
 use serde::de::value::MapDeserializer;
 use serde::de::{DeserializeOwned, Deserializer, IntoDeserializer, Visitor};
 
+use super::At;
 use crate::{Error, Map, Result};
 
 /// Maximum number of field names that an error suggests.
@@ -22,48 +23,70 @@ impl<K, V: DeserializeOwned> Map<K, V> {
     /// [`Error::Query`] if the map has entries and one of the fields is in none of them. The error lists the existing
     /// fields.
     pub fn check_fields(&self, fields: &[&str]) -> Result<()> {
-        fields.iter().try_for_each(|field| self.check_stored(field, None))
+        fields.iter().try_for_each(|field| check_stored(&self.0, field, None))
+    }
+}
+
+/// The values of a map, or the records of a table.
+pub(super) trait StoredValues {
+    fn object_path(&self) -> Result<String>;
+
+    fn visit_values(&self, visit: &mut dyn FnMut(Value) -> ControlFlow<()>) -> Result<()>;
+}
+
+impl StoredValues for At<LwwMapView> {
+    fn object_path(&self) -> Result<String> {
+        self.path()
     }
 
-    /// Refuses a field that `V` is known to lack, unless another version of the app has stored it.
-    pub(super) fn check_declared(&self, field: &str) -> Result<()> {
-        let declared = Cell::new(None);
-        // The probe has no data, so this fails. Its finding is in `declared`.
-        let _ = V::deserialize(Probe { path: field, declared: &declared });
-        match declared.get() {
-            Some(names) => self.check_stored(field, Some(names.iter().map(ToString::to_string).collect())),
-            None => Ok(()),
-        }
+    fn visit_values(&self, visit: &mut dyn FnMut(Value) -> ControlFlow<()>) -> Result<()> {
+        Ok(self.view()?.visit(&self.space.snapshot()?.rows(), &Keys::All, |_, value| visit(value))?)
     }
+}
 
-    /// Checks that some entry has `field`. `others` holds the field names to suggest, if any are known yet.
-    fn check_stored(&self, field: &str, mut others: Option<BTreeSet<String>>) -> Result<()> {
-        let view = self.0.view()?;
-        view.visit(&self.0.space.snapshot()?.rows(), &Keys::All, |_, value| {
-            let found = names(field)
-                .try_fold(&value, |within, name| within.as_map().and_then(|map| map.get(name)).ok_or(within));
-            let Err(within) = found else {
-                others = None;
-                return ControlFlow::Break(());
-            };
-            let others = others.get_or_insert_default();
-            if others.len() < LISTED {
-                others.extend(within.as_map().into_iter().flat_map(|map| map.keys().take(LISTED).cloned()));
-            }
-            ControlFlow::Continue(())
-        })?;
-        let Some(others) = others else { return Ok(()) };
-        let advice = match others.into_iter().take(LISTED).collect::<Vec<_>>().join(", ") {
-            names if names.is_empty() => {
-                "there are no fields at that place, and an empty name means the value itself".into()
-            }
-            names => format!("choose from {names}, and join nested names with `/`"),
+/// If `V` is known to lack a field, the fields that it has in that place.
+pub(super) fn undeclared<V: DeserializeOwned>(field: &str) -> Option<&'static [&'static str]> {
+    let declared = Cell::new(None);
+    // The probe has no data, so this fails. Its finding is in `declared`.
+    let _ = V::deserialize(Probe { path: field, declared: &declared });
+    declared.get()
+}
+
+/// Refuses a field that `V` is known to lack, unless another version of the app has stored it.
+pub(super) fn check_declared<V: DeserializeOwned>(stored: &dyn StoredValues, field: &str) -> Result<()> {
+    match undeclared::<V>(field) {
+        Some(names) => check_stored(stored, field, Some(names.iter().map(ToString::to_string).collect())),
+        None => Ok(()),
+    }
+}
+
+/// Checks that some value has `field`. `others` holds the field names to suggest, if any are known yet.
+pub(super) fn check_stored(
+    stored: &dyn StoredValues,
+    field: &str,
+    mut others: Option<BTreeSet<String>>,
+) -> Result<()> {
+    stored.visit_values(&mut |value| {
+        let found = names(field)
+            .try_fold(&value, |within, name| within.as_map().and_then(|map| map.get(name)).ok_or(within));
+        let Err(within) = found else {
+            others = None;
+            return ControlFlow::Break(());
         };
-        Err(Error::Query(format!(
-            "the values of `{}` have no field `{field}`; {advice}",
-            view.object().row(&[])?.path()
-        )))
-    }
+        let others = others.get_or_insert_default();
+        if others.len() < LISTED {
+            others.extend(within.as_map().into_iter().flat_map(|map| map.keys().take(LISTED).cloned()));
+        }
+        ControlFlow::Continue(())
+    })?;
+    let Some(others) = others else { return Ok(()) };
+    let advice = match others.into_iter().take(LISTED).collect::<Vec<_>>().join(", ") {
+        names if names.is_empty() => {
+            "there are no fields at that place, and an empty name means the value itself".into()
+        }
+        names => format!("choose from {names}, and join nested names with `/`"),
+    };
+    Err(Error::Query(format!("the values of `{}` have no field `{field}`; {advice}", stored.object_path()?)))
 }
 
 /// Splits a field path into names. The empty path means the value itself and has no names.

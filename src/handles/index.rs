@@ -74,8 +74,8 @@ where
     /// call [`Map::check_fields`] for them.
     pub async fn index(&self, fields: &[&str]) -> Result<Index<K, V>> {
         let spec = self.index_spec(fields)?;
-        fields.iter().try_for_each(|field| self.check_declared(field))?;
-        while !self.0.space.replica().build_index(&spec).await?? {}
+        fields.iter().try_for_each(|field| fields::check_declared::<V>(&self.0, field))?;
+        self.0.build_index(&spec).await?;
         Ok(Index { at: self.0.clone(), spec, types: PhantomData })
     }
 
@@ -85,7 +85,7 @@ where
     }
 
     fn index_spec(&self, fields: &[&str]) -> Result<IndexSpec> {
-        Ok(IndexSpec::new(Kind::LWW_MAP, self.0.view()?.object().row(&[])?.path(), fields)?)
+        Ok(IndexSpec::new(Kind::LWW_MAP, &self.0.path()?, fields)?)
     }
 }
 
@@ -111,8 +111,7 @@ where
 
     /// Deletes the index. This frees its storage and removes its cost from writes.
     pub async fn drop(self) -> Result<()> {
-        while !self.at.space.replica().drop_index(&self.spec).await?? {}
-        Ok(())
+        self.at.drop_index(&self.spec).await
     }
 }
 

@@ -20,6 +20,7 @@ mod mirror;
 mod queue;
 mod register;
 mod set;
+mod table;
 #[cfg(feature = "document")]
 mod text;
 
@@ -29,6 +30,7 @@ use std::sync::{Mutex, PoisonError};
 use rejoin_core::crdt::View;
 use rejoin_core::engine::{ReadError, Reader, Transaction, WriteError};
 use rejoin_core::error::KeyError;
+use rejoin_core::index::IndexSpec;
 use rejoin_core::row::{DataError, Object};
 use rejoin_core::value::{from_value, keep_unknown, to_stored, to_value};
 use rejoin_core::{Value, codec};
@@ -56,6 +58,10 @@ pub use queue::{Job, Queue};
 pub(crate) use register::newest;
 pub use register::{MultiRegister, Register};
 pub use set::Set;
+pub(crate) use table::is_adopted;
+pub use table::{
+    Adopted, Duplicate, LiveQuery, Plan, RecordPage, ResultChange, Table, TableBatch, TableQuery,
+};
 #[cfg(feature = "document")]
 pub use text::{TextEdits, TextWatch};
 
@@ -81,6 +87,11 @@ impl Space {
     /// Returns the map at a path.
     pub fn map<K, V>(&self, path: &str) -> Map<K, V> {
         Map(At::new(self, path), PhantomData)
+    }
+
+    /// Returns the table of records at a path.
+    pub fn table<T>(&self, path: &str) -> Table<T> {
+        Table(At::new(self, path), PhantomData)
     }
 
     /// Returns the register at a path.
@@ -142,6 +153,20 @@ impl<V: View + Clone + Send + Sync + 'static> At<V> {
 
     pub(crate) fn view(&self) -> Result<&V> {
         self.view.as_ref().map_err(|error| Error::from(*error))
+    }
+
+    fn path(&self) -> Result<String> {
+        Ok(self.view()?.object().row(&[])?.path().to_owned())
+    }
+
+    async fn build_index(&self, spec: &IndexSpec) -> Result<()> {
+        while !self.space.replica().build_index(spec).await?? {}
+        Ok(())
+    }
+
+    async fn drop_index(&self, spec: &IndexSpec) -> Result<()> {
+        while !self.space.replica().drop_index(spec).await?? {}
+        Ok(())
     }
 
     pub(crate) fn decoder(&self) -> Result<Decoder> {

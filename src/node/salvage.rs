@@ -17,11 +17,11 @@ use std::collections::BTreeMap;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use rejoin_core::crdt::{BoundedCounterView, GCounterView, PnCounterView};
+use rejoin_core::crdt::{BoundedCounterView, GCounterView, PnCounterView, TableView};
 use rejoin_core::engine::WriteError;
 use rejoin_core::identity::{Ed25519, Identity};
 use rejoin_core::remains::{Authors, visit_intact};
-use rejoin_core::row::{DataError, Entry, Kind, Object, ReadRows, RowKey, WriteRows};
+use rejoin_core::row::{DataError, Entry, Kind, Object, ReadRows, RowKey, StampedRecord, WriteRows};
 use rejoin_core::store::{Store, Table};
 use rejoin_core::{Dot, ReplicaId, SpaceId, codec};
 use rejoin_net::store::Remains;
@@ -268,6 +268,13 @@ async fn write(space: &Space, found: Found, mut before: Before<'_>, what: Salvag
                 let live = tx.entries(&row)?;
                 if live.iter().any(|live| live.payload == entry.payload) {
                     done.here += 1;
+                } else if let (Kind::TABLE, Ok(record)) = (row.kind(), StampedRecord::decode(&entry.payload))
+                {
+                    *(if TableView::absorb(tx, row, record)? {
+                        &mut done.written
+                    } else {
+                        &mut done.overtaken
+                    }) += 1;
                 } else if live.iter().any(|live| live.timestamp() > entry.timestamp()) {
                     done.overtaken += 1;
                 } else {

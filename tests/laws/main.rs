@@ -3,6 +3,7 @@
 //! These tests are outside of core because that package is optimised, and they take longer to optimise than to run.
 
 mod planted;
+mod tables;
 
 use rejoin_core::crdt::{
     BoundedCounterView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,

@@ -26,6 +26,7 @@ mod reopening;
 mod sagas;
 mod services;
 mod shelf;
+mod tables;
 mod testing;
 mod traces;
 #[cfg(feature = "document")]

@@ -10,6 +10,7 @@
 //! | [`PnCounterView`] | replica id | running totals up and down | the sum | `reset` subtracts only what it saw |
 //! | [`OrSetView`] | the element | | elements with a live entry | add wins |
 //! | [`LwwMapView`] | the key | value | the newest value of each key | put wins |
+//! | [`TableView`] | the key | the record, with a stamp for each change | the newest value of each field | an edit wins |
 //! | [`LwwRegisterView`] | | value | the newest value | put wins |
 //! | [`MvRegisterView`] | | value | all concurrent values | put wins |
 //! | [`FlagView`] | | true or false | true if any entry is | enable wins |
@@ -50,6 +51,7 @@ mod register;
 mod set;
 mod spot;
 mod standalone;
+mod table;
 mod undo;
 mod view;
 
@@ -68,5 +70,6 @@ pub use queue::{Claim, Job, JobId, Queue, QueueView, Stage, Terms, worker_for};
 pub use register::{LwwRegister, LwwRegisterView, MvRegister, MvRegisterView};
 pub use set::{OrSet, OrSetView};
 pub use standalone::Standalone;
+pub use table::{FieldStep, Hold, Table, TableView};
 pub(crate) use undo::take_back;
 pub use view::{Keys, View};

@@ -9,6 +9,7 @@
 //! |---|---|
 //! | map, register, flag, set, list, unknown kinds | writes the previously visible value again, or removes the row if there was none |
 //! | list: insert, move, edit, removal | removes the item, moves it back, restores its value, restores the item |
+//! | table | `table/undo.rs` restores each field that no other replica has written since |
 //! | log: append | removes the entry, like a trim; a restored entry has its old place, and the restoring replica as its author |
 //! | counter: add | adds the opposite to the writer's totals, minus what a reset has subtracted since |
 //! | counter: reset | removes its notes, so the amounts count again unless another reset has seen them |
@@ -54,7 +55,11 @@ pub(crate) fn take_back<W: WriteRows>(rows: &mut W, act: &Act) -> Result<Undone,
     let total_of = |did: &Did| Counters.named(&did.key).filter(|(_, named)| *named == Named::Total);
     // Totals depend on the notes of resets, so restore the notes first. Then the writer's own total, to which the others are added.
     let author = rows.author();
-    let mut sorted: Vec<&Did> = act.rows.iter().filter(|did| !did.is_typing()).collect();
+    let (records, mut sorted): (Vec<&Did>, Vec<&Did>) =
+        act.rows.iter().filter(|did| !did.is_typing()).partition(|did| did.key.kind() == Kind::TABLE);
+    if !records.is_empty() {
+        super::table::take_back(rows, records, &mut undone)?;
+    }
     sorted.sort_by_key(|did| total_of(did).map(|(replica, _)| replica != author));
     for did in sorted {
         let fate = match total_of(did) {
@@ -134,7 +139,7 @@ fn turn_total<W: WriteRows>(rows: &mut W, did: &Did, replica: ReplicaId) -> Resu
 /// The totals of a replica before and after the transaction.
 fn totals_of(did: &Did, replica: &ReplicaId) -> [Totals; 2] {
     let before = did.before.iter().find(|was| was.name.dot.replica == *replica).map(|was| &was.payload);
-    let after = did.wrote.as_ref().and_then(|wrote| wrote.total.as_ref());
+    let after = did.wrote.as_ref().and_then(|wrote| wrote.payload.as_ref());
     [before, after].map(|total| total.and_then(|total| codec::decode(total).ok()).unwrap_or_default())
 }
 

@@ -8,7 +8,7 @@ use core::time::Duration;
 
 use crate::error::KeyError;
 use crate::limits::KEY_BYTES;
-use crate::row::{DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, WriteRows};
+use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows};
 use crate::value::{Value, ValueError, encode_element, flat};
 
 /// A view over one object. Implement it to get a [`Standalone`](super::Standalone) value of your own type.
@@ -107,12 +107,17 @@ pub(super) fn scan<R: ReadRows>(
 
 /// Removes all rows of `object`.
 pub(super) fn clear<W: WriteRows>(object: &Object, rows: &mut W) -> Result<(), W::Error> {
+    keys_of(object, rows)?.into_iter().try_for_each(|key| rows.remove(key))
+}
+
+/// The keys of all rows of `object`.
+pub(super) fn keys_of<R: ReadRows>(object: &Object, rows: &R) -> Result<Vec<RowKey>, R::Error> {
     let mut keys = Vec::new();
     rows.scan(object, &[], &mut |key, _| {
         keys.push(key.clone());
         ControlFlow::Continue(())
     })?;
-    keys.into_iter().try_for_each(|key| rows.remove(key))
+    Ok(keys)
 }
 
 /// The row of a key or element.
@@ -129,7 +134,7 @@ pub(super) fn find_row<R: ReadRows>(object: &Object, rows: &R, key: &Value) -> R
     let exact = row_of(object, key)?;
     let Some([int, float, text]) = key.spellings() else { return Ok(exact) };
     // The elements of a set are values, so text differs from a number there.
-    let others = match (exact.kind() == Kind::LWW_MAP, *key == text) {
+    let others = match (exact.kind().has_keys(), *key == text) {
         (true, _) => &[int, float, text][..],
         (false, false) => &[int, float],
         (false, true) => return Ok(exact),

@@ -3,7 +3,7 @@
 //! An index is a set of keys in a table of its own. Every change of a row updates it in the same commit, whether the change
 //! is local, a delta or a snapshot. Each device has the indexes that its apps have asked for.
 //!
-//! Of concurrent entries in a row, the newest counts. A missing field counts as `Null`, so an index lists every row.
+//! Of concurrent entries in a row, the newest counts, or in a table their union. A missing field counts as `Null`, so an index lists every row.
 //!
 //! An index over existing rows is built in key order, one step for each commit. Writes go on during that time, and a crash
 //! loses one step. An index in another [sort order](crate::value::encode_order) than this version's is dropped, and built
@@ -53,27 +53,47 @@ pub(crate) fn scan<S: Store>(
     else {
         return Ok(false);
     };
+    scan_places(overlay, index, span, is_descending, &mut |place| {
+        let key = index.row(&object, place).ok_or_else(malformed)?;
+        let entries = overlay.row(&key)?;
+        if !index.places(&key, &entries).contains(place) {
+            return Err(StoreError::Damaged(format!("an index lists {key:?} where it does not belong")));
+        }
+        Ok(!index.shows(&key, &entries, place, now_ms) || visit(&key, &entries).is_continue())
+    })?;
+    Ok(true)
+}
+
+/// Counts the keys of an index within a span, and reads no rows. `None` if the index is missing or incomplete.
+pub(crate) fn count<S: Store>(
+    overlay: &Overlay<S>,
+    spec: &IndexSpec,
+    span: &Span,
+) -> Result<Option<usize>, StoreError> {
+    let (Some(index), mut count) = (overlay.indexes.complete(spec), 0) else { return Ok(None) };
+    scan_places(overlay, index, span, false, &mut |_| {
+        count += 1;
+        Ok(true)
+    })?;
+    Ok(Some(count))
+}
+
+/// Visits the keys of an index within a span, until the visitor returns `false`.
+fn scan_places<S: Store>(
+    overlay: &Overlay<S>,
+    index: &Index,
+    span: &Span,
+    is_descending: bool,
+    visit: &mut dyn FnMut(&[u8]) -> Result<bool, StoreError>,
+) -> Result<(), StoreError> {
     let first = [&index.start(), span.first.as_slice()].concat();
     let beyond =
         || index.number.checked_add(1).map_or(alloc::vec![u8::MAX; 5], |next| next.to_be_bytes().to_vec());
     let end = span.end.as_ref().map_or_else(beyond, |end| [&index.start(), end.as_slice()].concat());
-    overlay.scan_directed(
-        Table::Index,
-        if is_descending { &end } else { &first },
-        is_descending,
-        &mut |place, _| {
-            if place < first.as_slice() || place >= end.as_slice() {
-                return Ok(false);
-            }
-            let key = index.row(&object, place).ok_or_else(malformed)?;
-            let entries = overlay.row(&key)?;
-            if !index.places(&key, &entries).contains(place) {
-                return Err(StoreError::Damaged(format!("an index lists {key:?} where it does not belong")));
-            }
-            Ok(!index.shows(&key, &entries, place, now_ms) || visit(&key, &entries).is_continue())
-        },
-    )?;
-    Ok(true)
+    let from = if is_descending { &end } else { &first };
+    overlay.scan_directed(Table::Index, from, is_descending, &mut |place, _| {
+        Ok(place >= first.as_slice() && place < end.as_slice() && visit(place)?)
+    })
 }
 
 /// Does one step of building an index. Returns whether it is complete in memory.

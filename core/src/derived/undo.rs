@@ -331,7 +331,7 @@ fn checksum(act: &[u8]) -> [u8; 8] {
 /// Maps each entry that an undo has restored to the new entry that replaces it.
 fn renamed<'a>(undone: &'a Act, act: &'a Act) -> BTreeMap<(&'a RowKey, Name), Name> {
     let wrote = act.rows.iter().filter_map(|did| Some((&did.key, did.wrote.as_ref()?)));
-    let wrote: BTreeMap<&RowKey, &Wrote> = gather(wrote.filter(|(_, wrote)| wrote.total.is_none()));
+    let wrote: BTreeMap<&RowKey, &Wrote> = gather(wrote.filter(|(_, wrote)| wrote.payload.is_none()));
     let alone = undone.rows.iter().filter(|did| did.before.len() == 1);
     gather(alone.filter_map(|did| Some(((&did.key, did.before[0].name), wrote.get(&did.key)?.name))))
 }

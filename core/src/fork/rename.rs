@@ -91,8 +91,8 @@ impl Rename {
             }
             if let Some(wrote) = &mut did.wrote {
                 wrote.name.dot = self.dot(wrote.name.dot);
-                if let Some(total) = &mut wrote.total {
-                    (key, *total) = carried.put(&did.key, total)?;
+                if let Some(payload) = &mut wrote.payload {
+                    (key, *payload) = carried.put(&did.key, payload)?;
                 }
             }
             did.key = key;

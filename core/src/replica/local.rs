@@ -207,7 +207,8 @@ impl<S: Store> Space<S> {
             let key = staged.key(*number);
             let wrote = staged[*number].payload.as_ref().map(|payload| {
                 let is_total = self.own.carry.named(key).is_some_and(|(_, named)| named == Named::Total);
-                Wrote { name: Name::new(dot, time), total: is_total.then(|| payload.clone()) }
+                let is_needed = is_total || key.kind() == Kind::TABLE;
+                Wrote { name: Name::new(dot, time), payload: is_needed.then(|| payload.clone()) }
             });
             dot.seq += u64::from(wrote.is_some());
             match key.kind() {

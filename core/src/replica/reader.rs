@@ -10,6 +10,7 @@ use crate::replica::errors::ReadError;
 use crate::row::expiry::{is_expired, show_lasting};
 use crate::row::{DataError, Entry, Object, ReadRows, RowKey, VisitRows};
 use crate::state::Overlay;
+use crate::state::indexes::Reach;
 use crate::state::recent::RecentRows;
 use crate::store::{Store, StoreError};
 use crate::value::Span;
@@ -87,6 +88,16 @@ impl<S: Store> Reader<'_, S> {
         index::scan(self.overlay, index, span, back, self.wall_ms, &mut |key, entries| {
             self.show(key, entries, visit)
         })
+    }
+
+    /// Counts the records in a span of a table's index, and reads none of them. `None` if the index is missing or incomplete.
+    pub fn count_index(&self, index: &IndexSpec, span: &Span) -> Result<Option<usize>, StoreError> {
+        index::count(self.overlay, index, span)
+    }
+
+    /// The indexes that are complete.
+    pub fn indexes(&self) -> impl Iterator<Item = &IndexSpec> {
+        self.overlay.indexes.list().iter().filter(|index| index.reach == Reach::All).map(|index| &index.spec)
     }
 
     /// Visits the rows of all objects, in key order.

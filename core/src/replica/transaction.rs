@@ -2,6 +2,7 @@
 
 use alloc::vec::Vec;
 use core::cmp::Ordering;
+use core::ops::ControlFlow;
 
 use crate::clock::Timestamp;
 use crate::codec;
@@ -13,8 +14,10 @@ use crate::row::expiry::is_expired;
 use crate::row::{
     DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, scan_under,
 };
+use crate::state::indexes::IndexSpec;
 use crate::state::recent::RecentRows;
 use crate::store::{RowMap, Store};
+use crate::value::{Span, Value};
 
 /// A transaction being written. Its reads see its own writes. Other reads see them when it has ended.
 pub struct Transaction<'a, S> {
@@ -178,6 +181,47 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
         Ok(())
     }
 
+    fn put_forced(&mut self, key: RowKey, payload: Payload) -> Result<(), WriteError> {
+        let forces = core::mem::replace(&mut self.forces, true);
+        self.stage(key, Some(payload));
+        self.forces = forces;
+        Ok(())
+    }
+
+    fn is_forced(&self) -> bool {
+        self.forces
+    }
+
+    fn scan_referring(
+        &self,
+        table: &Object,
+        field: &str,
+        keys: &[Value],
+        visit: VisitRows<'_>,
+    ) -> Result<(), WriteError> {
+        let (index, mut flow) = (IndexSpec::of_references(table, field), ControlFlow::Continue(()));
+        for key in keys {
+            let span = Span::equal(core::slice::from_ref(key));
+            let has_index = self.reader.scan_index(&index, &span, false, &mut |row, entries| {
+                if self.staged(row).is_none() {
+                    flow = visit(row, entries);
+                }
+                flow
+            })?;
+            if !has_index {
+                return self.scan(table, &[], visit);
+            }
+            if flow.is_break() {
+                return Ok(());
+            }
+        }
+        // The index does not list this transaction's writes yet.
+        let _ = self
+            .scan_staged(table, table.prefix(), false)
+            .try_for_each(|(row, entry)| visit(row, entry.as_slice()));
+        Ok(())
+    }
+
     fn remove(&mut self, key: RowKey) -> Result<(), WriteError> {
         self.stage(key, None);
         Ok(())
@@ -191,7 +235,9 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
 /// The value and expiry in a payload. `None` for kinds where repeating a payload has a meaning, such as renewing a claim.
 fn plain_value<'a>(key: &RowKey, mut payload: &'a [u8]) -> Option<&'a [u8]> {
     match key.kind() {
-        Kind::LWW_MAP | Kind::LWW_REGISTER | Kind::MV_REGISTER | Kind::OR_SET | Kind::FLAG => Some(payload),
+        Kind::LWW_MAP | Kind::LWW_REGISTER | Kind::MV_REGISTER | Kind::OR_SET | Kind::FLAG | Kind::TABLE => {
+            Some(payload)
+        }
         // The value of an item follows its position.
         Kind::LIST if key.element().last() == Some(&1) => {
             let position = codec::number::take_length(&mut payload).ok()?;

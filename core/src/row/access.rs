@@ -14,7 +14,7 @@ use crate::clock::Timestamp;
 use crate::error::KeyError;
 use crate::id::{Dot, ReplicaId};
 use crate::row::{DeltaError, Entry, Object, Payload, RowKey};
-use crate::value::ValueError;
+use crate::value::{Value, ValueError};
 
 /// An invalid read or write. Nothing was changed.
 #[derive(Clone, Debug, PartialEq, Error)]
@@ -120,6 +120,27 @@ pub trait WriteRows: ReadRows {
 
     /// Replaces the row: kills its live entries and puts `payload`.
     fn put(&mut self, key: RowKey, payload: Payload) -> Result<(), Self::Error>;
+
+    /// Like [`WriteRows::put`], and counts as a change even if the row already holds this payload.
+    fn put_forced(&mut self, key: RowKey, payload: Payload) -> Result<(), Self::Error> {
+        self.put(key, payload)
+    }
+
+    /// Whether writing a value that is already there counts as a change.
+    fn is_forced(&self) -> bool {
+        true
+    }
+
+    /// Visits, in any order, at least those rows of a table in which a live entry has one of `keys` in `field`.
+    fn scan_referring(
+        &self,
+        table: &Object,
+        _field: &str,
+        _keys: &[Value],
+        visit: VisitRows<'_>,
+    ) -> Result<(), Self::Error> {
+        self.scan(table, &[], visit)
+    }
 
     /// Kills the live entries of the row. Does nothing if there are none.
     fn remove(&mut self, key: RowKey) -> Result<(), Self::Error>;

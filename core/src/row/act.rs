@@ -40,8 +40,8 @@ pub(crate) struct Was {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wrote {
     pub(crate) name: Name,
-    /// The payload, if it is a running total. Undo then subtracts the difference.
-    pub(crate) total: Option<Payload>,
+    /// The payload, if undo needs the difference: that of a running total or of a record.
+    pub(crate) payload: Option<Payload>,
 }
 
 /// What a transaction did to one row.

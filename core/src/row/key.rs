@@ -52,9 +52,11 @@ impl Kind {
     pub const BOUNDED_COUNTER: Self = Self(11);
     /// [`crate::crdt::Queue`].
     pub const QUEUE: Self = Self(13);
+    /// [`crate::crdt::Table`].
+    pub const TABLE: Self = Self(14);
 
     /// The kinds that this version knows, with their display names.
-    pub const KNOWN: [(Self, &'static str); 13] = [
+    pub const KNOWN: [(Self, &'static str); 14] = [
         (Self::PN_COUNTER, "counter"),
         (Self::G_COUNTER, "growing-counter"),
         (Self::OR_SET, "set"),
@@ -68,7 +70,13 @@ impl Kind {
         (Self::BOUNDED_COUNTER, "bounded-counter"),
         (Self::ONCE, "once"),
         (Self::QUEUE, "queue"),
+        (Self::TABLE, "table"),
     ];
+
+    /// Whether its elements are keys, of which all [spellings](crate::Value::spellings) name one row.
+    pub const fn has_keys(self) -> bool {
+        matches!(self, Self::LWW_MAP | Self::TABLE)
+    }
 }
 
 impl fmt::Display for Kind {

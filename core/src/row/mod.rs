@@ -20,6 +20,7 @@ mod key;
 mod memory;
 pub mod merge;
 mod part;
+pub(crate) mod record;
 mod runs;
 pub(crate) mod stored;
 
@@ -37,4 +38,5 @@ pub use expiry::expiry;
 pub use key::{Kind, Object, RowKey};
 pub use memory::{Gap, Rows};
 pub use part::RowsDelta;
+pub use record::{FieldEdit, Fields, Stamp, StampedRecord};
 pub use runs::{DotRuns, Runs};

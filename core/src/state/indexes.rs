@@ -12,11 +12,14 @@ use crate::codec;
 use crate::error::KeyError;
 use crate::gather::gather;
 use crate::row::expiry::{MARK, is_expired};
-use crate::row::{Entry, Kind, Object, RowKey, expiry};
+use crate::row::{Entry, Kind, Object, RowKey, StampedRecord, expiry};
 use crate::store::format::damaged;
 use crate::store::layer::Layer;
 use crate::store::{StoreError, Table};
-use crate::value::{ORDER, Value, encode_order, field, order_length};
+use crate::value::{ORDER, SortField, Value, encode_order, field, order_length};
+
+/// Marks the field of [`IndexSpec::of_references`]. Other fields of a table's index begin with `+` or `-`.
+const REFERENCES: &str = "*";
 
 /// The object and the fields that an index orders by.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +48,44 @@ impl IndexSpec {
         Object::new(kind, path)?;
         let fields = fields.iter().map(ToString::to_string).collect();
         Ok(Self { kind: kind.0, path: path.to_string(), fields })
+    }
+
+    /// An index of a table, by fields in either direction.
+    pub fn of_table(table: &Object, fields: &[SortField<'_>]) -> Self {
+        let signed = |by: &SortField<'_>| [if by.is_descending { "-" } else { "+" }, by.name].concat();
+        Self::with_fields(table, fields.iter().map(signed).collect())
+    }
+
+    /// The index that finds the records which refer to a key. It also lists references that lost against a concurrent edit.
+    pub fn of_references(table: &Object, field: &str) -> Self {
+        Self::with_fields(table, alloc::vec![[REFERENCES, field].concat()])
+    }
+
+    fn with_fields(table: &Object, fields: Vec<String>) -> Self {
+        let row = table.row(&[]).expect("the prefix alone is within the limit");
+        Self { kind: row.kind().0, path: row.path().to_string(), fields }
+    }
+
+    /// The fields and directions of an index that [`IndexSpec::of_table`] made for this table.
+    pub fn order_of(&self, table: &Object) -> Option<Vec<SortField<'_>>> {
+        let is_of =
+            self.references().is_none() && Object::new(Kind(self.kind), &self.path).as_ref() == Ok(table);
+        is_of.then(|| self.sort_fields().collect())
+    }
+
+    const fn is_table(&self) -> bool {
+        self.kind == Kind::TABLE.0
+    }
+
+    fn references(&self) -> Option<&str> {
+        self.fields.first()?.strip_prefix(REFERENCES)
+    }
+
+    fn sort_fields(&self) -> impl Iterator<Item = SortField<'_>> {
+        self.fields.iter().map(|text| match text.strip_prefix(REFERENCES) {
+            Some(name) => SortField { name, is_descending: false },
+            None => SortField::parse(text),
+        })
     }
 
     /// The position of a row with this value, as bytes for the bounds of a [`Span`](crate::value::Span).
@@ -117,11 +158,22 @@ impl Index {
             let times = entries.iter().filter_map(|entry| expiry(key.kind(), &entry.payload));
             return gather(times.map(|at| [&self.start(), &at.to_be_bytes()[..], key.as_bytes()].concat()));
         }
+        if self.spec.is_table() {
+            return self.places_of_record(key, entries);
+        }
         let mut newest_first: Vec<&Entry> = entries.iter().collect();
         newest_first.sort_unstable_by_key(|entry| Reverse(entry.rank()));
         let lasts = newest_first.iter().position(|entry| expiry(key.kind(), &entry.payload).is_none());
         let shown = &newest_first[..lasts.map_or(entries.len(), |at| at + 1)];
         gather(shown.iter().map(|entry| self.place(key, entry)))
+    }
+
+    fn places_of_record(&self, key: &RowKey, entries: &[Entry]) -> BTreeSet<Vec<u8>> {
+        let together = if self.spec.references().is_some() { 1 } else { entries.len().max(1) };
+        gather(entries.chunks(together).filter_map(StampedRecord::of).map(|record| {
+            let fields = SortField::key(self.spec.sort_fields(), &Value::Map(record.into_fields()));
+            [&self.start(), &fields[..], key.element()].concat()
+        }))
     }
 
     fn place(&self, key: &RowKey, entry: &Entry) -> Vec<u8> {
@@ -135,14 +187,18 @@ impl Index {
     /// Whether a key lists the value that the row shows now.
     pub(crate) fn shows(&self, key: &RowKey, entries: &[Entry], place: &[u8], now: u64) -> bool {
         let lasting = entries.iter().filter(|entry| !is_expired(key, entry, now));
-        lasting.max_by_key(|entry| entry.rank()).is_some_and(|newest| self.place(key, newest) == place)
+        self.spec.is_table()
+            || lasting.max_by_key(|entry| entry.rank()).is_some_and(|newest| self.place(key, newest) == place)
     }
 
     /// The row that a key lists.
     pub(crate) fn row(&self, object: &Object, place: &[u8]) -> Option<RowKey> {
         let fields = place.get(4..)?;
-        let element = fields.get(order_length(fields, self.spec.fields.len())?..)?;
-        object.row(element).ok()
+        let length = match self.spec.is_table() {
+            true => SortField::length(self.spec.sort_fields(), fields),
+            false => order_length(fields, self.spec.fields.len()),
+        };
+        object.row(fields.get(length?..)?).ok()
     }
 }
 

@@ -56,6 +56,23 @@ pub(super) fn encode(value: &Value, limit: usize) -> Result<Vec<u8>, ValueError>
     Ok(output.bytes)
 }
 
+/// Appends a value that lies inside `level` maps. Fails if `bytes` would outgrow a payload.
+pub(crate) fn push_value(bytes: &mut Vec<u8>, value: &Value, level: usize) -> Result<(), ValueError> {
+    let limit = PAYLOAD_BYTES.max(bytes.len());
+    let mut output = Output { bytes: core::mem::take(bytes), limit };
+    let outcome = output.value(value, level);
+    *bytes = output.bytes;
+    outcome
+}
+
+/// Takes a value that lies inside `level` maps off the front of untrusted bytes.
+pub(crate) fn take_value(rest: &mut &[u8], level: usize) -> Result<Value, ValueError> {
+    let mut input = Input { rest };
+    let value = input.value(level)?;
+    *rest = input.rest;
+    Ok(value)
+}
+
 /// A tag and a length.
 const HEAD_BYTES: usize = 1 + 10;
 

@@ -53,11 +53,12 @@ use thiserror::Error;
 use crate::error::CodecError;
 use crate::limits::{KEY_BYTES, PAYLOAD_BYTES, VALUE_DEPTH};
 
+pub(crate) use codec::{push_value, take_value};
 pub(crate) use element::flat;
 pub use element::{decode_element, encode_element};
 pub use form::Millis;
 pub(crate) use order::ORDER;
-pub use order::{Span, encode_order, field, is_cut, order_length};
+pub use order::{SortField, Span, encode_order, field, is_cut, order_length};
 pub use unknown::keep_unknown;
 
 /// One piece of application data.

@@ -19,7 +19,7 @@
 use alloc::vec::Vec;
 use core::ops::Bound;
 
-use super::codec::INT;
+use super::codec::{FALSE, INT, TRUE};
 use super::element::order_bits;
 use super::{Value, encode_element, normal};
 use crate::limits::ORDER_BYTES;
@@ -50,17 +50,107 @@ pub fn field<'a>(value: &'a Value, path: &str) -> &'a Value {
 
 /// The length of the first `count` values in a sort key; `None` if there are fewer.
 pub fn order_length(bytes: &[u8], count: usize) -> Option<usize> {
-    let mut at = 0;
-    for _ in 0..count {
-        loop {
-            let zero = at + bytes.get(at..)?.iter().position(|byte| *byte == 0)?;
-            at = zero + 2;
-            if *bytes.get(zero + 1)? == 1 {
-                break;
-            }
+    (0..count).try_fold(0, |at, _| value_end(bytes, at, 0))
+}
+
+/// The end of the value that begins at `at`, in a sort key whose bytes are XORed with `mask`.
+fn value_end(bytes: &[u8], mut at: usize, mask: u8) -> Option<usize> {
+    loop {
+        let zero = at + bytes.get(at..)?.iter().position(|byte| *byte == mask)?;
+        at = zero + 2;
+        if *bytes.get(zero + 1)? ^ mask == 1 {
+            return Some(at);
         }
     }
-    Some(at)
+}
+
+/// A field and the direction in which it sorts. The bytes of a descending field are inverted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SortField<'a> {
+    /// The path of the field: see [`field`].
+    pub name: &'a str,
+    /// Whether large values come first.
+    pub is_descending: bool,
+}
+
+impl<'a> SortField<'a> {
+    /// Reads `name` and `+name` as ascending, and `-name` as descending.
+    pub fn parse(text: &'a str) -> Self {
+        Self { name: text.strip_prefix(['+', '-']).unwrap_or(text), is_descending: text.starts_with('-') }
+    }
+
+    /// The sort key of a record by some fields.
+    pub fn key(fields: impl IntoIterator<Item = Self>, record: &Value) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(64);
+        fields.into_iter().for_each(|by| by.push(&mut bytes, field(record, by.name)));
+        bytes
+    }
+
+    /// The length of these fields at the start of a sort key; `None` if it has fewer.
+    pub fn length(fields: impl IntoIterator<Item = Self>, bytes: &[u8]) -> Option<usize> {
+        fields.into_iter().try_fold(0, |at, by| value_end(bytes, at, by.mask()))
+    }
+
+    /// Appends a value of this field to a sort key.
+    pub fn push(self, bytes: &mut Vec<u8>, value: &Value) {
+        let start = bytes.len();
+        push(bytes, value);
+        bytes.extend([0, 1]);
+        bytes[start..].iter_mut().for_each(|byte| *byte ^= self.mask());
+    }
+
+    /// The keys that begin with `prefix`, and whose next value is within the bounds.
+    ///
+    /// An open side ends with the type of the other bound. If a bound is [cut](is_cut), the span may contain more.
+    pub fn between(self, prefix: &[u8], from: Bound<&Value>, to: Bound<&Value>) -> Span {
+        let edge = |bound: Bound<&Value>, other: Bound<&Value>, tag: usize| match (bound, other) {
+            (Bound::Included(value) | Bound::Excluded(value), _) if is_cut(value) => (beginning(value), true),
+            (Bound::Included(value), _) => (encode_order([value]), true),
+            (Bound::Excluded(value), _) => (encode_order([value]), false),
+            (_, Bound::Included(value) | Bound::Excluded(value)) => (alloc::vec![tags(value)[tag]], true),
+            _ => (Vec::new(), true),
+        };
+        self.span(prefix, [edge(from, to, 0), edge(to, from, 1)])
+    }
+
+    /// The keys that begin with `prefix`, and whose next value is text that starts with `text`. If that is [cut](is_cut), there may be more.
+    pub fn starting(self, prefix: &[u8], text: &str) -> Span {
+        let edge = (beginning(&text.into()), true);
+        self.span(prefix, [edge.clone(), edge])
+    }
+
+    /// Each edge is the start of an ascending value, and whether the keys that begin so are included.
+    fn span(self, prefix: &[u8], mut edges: [(Vec<u8>, bool); 2]) -> Span {
+        edges.rotate_left(usize::from(self.is_descending));
+        let [(low, has_low), (high, has_high)] = edges.map(|(bytes, is_included)| {
+            (
+                prefix
+                    .iter()
+                    .copied()
+                    .chain(bytes.iter().map(|byte| byte ^ self.mask()))
+                    .collect::<Vec<u8>>(),
+                is_included,
+            )
+        });
+        let first = if has_low { low } else { after(&low).unwrap_or(low) };
+        Span { first, end: if has_high { after(&high) } else { Some(high) } }
+    }
+
+    const fn mask(self) -> u8 {
+        if self.is_descending { u8::MAX } else { 0 }
+    }
+}
+
+/// The bytes that the sort keys of a text or of bytes, and of all their continuations, begin with.
+fn beginning(value: &Value) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    push(&mut bytes, cut(value, SURE_BYTES).as_ref().unwrap_or(value));
+    bytes
+}
+
+/// The lowest and the highest first byte in sort keys of this type.
+fn tags(value: &Value) -> [u8; 2] {
+    if value.as_bool().is_some() { [FALSE, TRUE] } else { [encode_order([value])[0]; 2] }
 }
 
 /// Bytes of a long text that are always in its sort key. Text is cut between characters, which take up to 4 bytes.
@@ -127,9 +217,12 @@ pub struct Span {
 impl Span {
     /// All keys that begin with `values`.
     pub fn equal(values: &[Value]) -> Self {
-        let first = encode_order(values);
-        let end = after(&first);
-        Self { first, end }
+        Self::prefixed(encode_order(values))
+    }
+
+    /// All keys that begin with these bytes.
+    pub fn prefixed(first: Vec<u8>) -> Self {
+        Self { end: after(&first), first }
     }
 
     /// All keys that begin with `values`, and whose next value is within the bounds. If a bound is [cut](is_cut), the span may also contain
@@ -162,8 +255,7 @@ impl Span {
     fn beginning(values: &[Value], value: &Value) -> Self {
         let mut first = encode_order(values);
         push(&mut first, value);
-        let end = after(&first);
-        Self { first, end }
+        Self::prefixed(first)
     }
 }
 

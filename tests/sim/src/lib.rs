@@ -41,6 +41,7 @@ pub mod oracle;
 pub mod planted;
 pub mod queue;
 pub mod reader;
+mod records;
 mod rows;
 pub mod run;
 pub mod seeds;

@@ -1,4 +1,4 @@
-//! A workload that uses data types: lists, logs, bounded counters, documents, queues, and maps with expiring rows.
+//! A workload that uses data types: lists, logs, bounded counters, documents, queues, tables, and maps with expiring rows.
 //!
 //! It runs in some of the schedules that have a change feed.
 //!
@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use rejoin_core::crdt::{BoundedCounterView, ItemId, Keys, ListView, LogView, LwwMapView};
 use rejoin_core::engine::{Now, ReadError, WriteError};
-use rejoin_core::row::{DataError, Entry, Kind, Payload, ReadRows, RowKey, WriteRows, expiry};
+use rejoin_core::row::{DataError, Entry, Fields, Kind, Payload, ReadRows, RowKey, WriteRows, expiry};
 use rejoin_core::{ReplicaId, Value};
 
 use crate::counters::Sometimes;
@@ -29,7 +29,7 @@ use crate::oracle::{Violation, broken};
 use crate::rows::Rows;
 use crate::workload::Done;
 use crate::world::World;
-use crate::{documents, jobs};
+use crate::{documents, jobs, records};
 
 /// The objects of this workload.
 struct Views {
@@ -206,6 +206,7 @@ struct Shown {
     list: Vec<(ItemId, Value)>,
     log: Vec<Value>,
     map: Vec<(Value, Value)>,
+    table: Vec<(Value, Fields)>,
 }
 
 impl Shown {
@@ -219,7 +220,12 @@ impl Shown {
             ControlFlow::Continue(())
         }))?;
         let list = list.into_iter().map(|item| (item.id, item.value)).collect();
-        Ok(Self { list, log: log.into_iter().map(|line| line.value).collect(), map })
+        Ok(Self {
+            list,
+            log: log.into_iter().map(|line| line.value).collect(),
+            map,
+            table: sound(records::shown(&reader))?,
+        })
     }
 }
 
@@ -276,6 +282,9 @@ fn act(tx: &mut Rows<'_, '_>, others: &[ReplicaId], draw: &mut Draw) -> Result<V
             (12, _) => views.map.put(tx, i64::try_from(draw.below(5)).unwrap_or(0), value)?,
             _ => views.stock.decrement(tx, draw.range(1, 6))?,
         }
+    }
+    if draw.chance(400) {
+        records::write(tx, draw)?;
     }
     Ok(words)
 }

@@ -1,0 +1,107 @@
+//! Schema steps: old and new versions of an app write one table, each with its own fields.
+//!
+//! A step belongs to the app, and nothing is registered in the data. The new version computes its fields whenever the old ones are
+//! newer. It also writes the old fields with each change of the new ones, under the same stamp.
+
+use alloc::format;
+use alloc::string::{String, ToString};
+use alloc::sync::Arc;
+use alloc::vec::Vec;
+use core::fmt;
+
+use super::refusal;
+use crate::row::{DataError, FieldEdit, Fields, Stamp, StampedRecord};
+use crate::value::Value;
+
+type Convert = Arc<dyn Fn(Fields) -> Result<Fields, String> + Send + Sync>;
+
+/// Converts between old top-level fields and the new fields that replace them.
+#[derive(Clone)]
+pub struct FieldStep {
+    from: Vec<String>,
+    to: Vec<String>,
+    up: Convert,
+    down: Convert,
+}
+
+impl fmt::Debug for FieldStep {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the step from {:?} to {:?}", self.from, self.to)
+    }
+}
+
+impl FieldStep {
+    /// A step from old to new fields. `up` gets the old fields that a record has, and `down` the new ones.
+    ///
+    /// Both must give equal results on every device. If `up` fails, the record shows its stored fields. If `down` fails, so does the write.
+    ///
+    /// # Errors
+    /// A list of names is empty, or a name is in both.
+    pub fn new(
+        from: &[&str],
+        to: &[&str],
+        up: impl Fn(Fields) -> Result<Fields, String> + Send + Sync + 'static,
+        down: impl Fn(Fields) -> Result<Fields, String> + Send + Sync + 'static,
+    ) -> Result<Self, DataError> {
+        if from.is_empty() || to.is_empty() || from.iter().any(|name| to.contains(name)) {
+            return Err(refusal(format!(
+                "a step from {from:?} to {to:?} is not possible: name at least one old and one new field, and give a field \
+                 whose type changes a new name"
+            )));
+        }
+        let names = |names: &[&str]| names.iter().map(ToString::to_string).collect();
+        Ok(Self { from: names(from), to: names(to), up: Arc::new(up), down: Arc::new(down) })
+    }
+
+    pub(super) fn computes(&self, name: &str) -> bool {
+        self.to.iter().any(|to| to == name)
+    }
+
+    /// Computes the new fields if an old version wrote last. They get the stamp of that write.
+    pub(super) fn upgrade(&self, record: &mut StampedRecord) {
+        let last = |names: &[String]| -> Option<Stamp> {
+            names.iter().filter_map(|name| record.last_change(name)).max()
+        };
+        let Some(stamp) = last(&self.from).filter(|old| Some(*old) > last(&self.to)) else { return };
+        if let Ok(edits) = convert(&self.up, record.fields(), &self.from, &self.to) {
+            edits.into_iter().for_each(|edit| record.add(stamp, edit));
+        }
+    }
+
+    /// Adds the old fields to edits that change the new ones.
+    pub(super) fn downgrade(
+        &self,
+        record: &StampedRecord,
+        edits: &mut Vec<FieldEdit>,
+    ) -> Result<(), DataError> {
+        let is_new = |edit: &FieldEdit| match (edit.path.first(), &edit.value) {
+            (Some(name), _) => self.computes(name),
+            (None, whole) => {
+                whole.iter().filter_map(Value::as_map).flat_map(Fields::keys).any(|name| self.computes(name))
+            }
+        };
+        if !edits.iter().any(is_new) {
+            return Ok(());
+        }
+        let mut fields = record.fields();
+        edits.iter().for_each(|edit| edit.clone().apply(&mut fields));
+        let old = convert(&self.down, fields, &self.to, &self.from);
+        edits.retain(|edit| edit.path.first().is_none_or(|name| !self.from.contains(name)));
+        edits.extend(
+            old.map_err(|cause| refusal(format!("{self:?} cannot compute the old fields: {cause}")))?,
+        );
+        Ok(())
+    }
+}
+
+/// The edits that set `targets` from `sources`. Without any source, the targets are removed.
+fn convert(
+    with: &Convert,
+    mut fields: Fields,
+    sources: &[String],
+    targets: &[String],
+) -> Result<Vec<FieldEdit>, String> {
+    fields.retain(|name, _| sources.contains(name));
+    let mut made = if fields.is_empty() { fields } else { with(fields)? };
+    Ok(targets.iter().map(|name| FieldEdit::of(name, made.remove(name))).collect())
+}

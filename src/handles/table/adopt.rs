@@ -1,0 +1,120 @@
+//! Brings the entries of a map into a table.
+
+use std::ops::ControlFlow;
+
+use rejoin_core::crdt::{MvRegisterView, TableView};
+use rejoin_core::engine::{Transaction, WriteError};
+use rejoin_core::row::{Entry, Object, ReadRows, RowKey, Stamp, StampedRecord, expiry};
+use rejoin_core::value::decode_element;
+use rejoin_core::{Value, VersionVector, codec};
+use rejoin_net::replica::Storage;
+
+use super::Table;
+use crate::{Map, Result, Snapshot, Space};
+
+/// The bounds of one transaction. They leave room for stamps, and for the records that these hold.
+const PAGE_ROWS: usize = 1024;
+const PAGE_BYTES: usize = 128 * 1024;
+
+/// The result of [`Table::adopt`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Adopted {
+    /// The number of records that were created or changed.
+    pub copied: usize,
+    /// The keys that stay in the map alone: their values have no named fields, expire, or are too large.
+    pub skipped: Vec<Value>,
+}
+
+/// The register that holds the version of the map that was copied.
+fn progress(table: &str) -> Result<MvRegisterView> {
+    Ok(MvRegisterView::at(&format!("rejoin/adopted/{}", table.replace('/', "%2F")))?)
+}
+
+/// Whether a table has adopted a map. The two may then share their path.
+pub(crate) fn is_adopted(rows: &Transaction<'_, Storage>, table: &str) -> Result<bool> {
+    Ok(!progress(table)?.values(rows)?.is_empty())
+}
+
+impl<T, K> Table<T, K> {
+    /// Copies the entries of a map into this table, which may have the same path. The map stays as it is, for older apps.
+    ///
+    /// A copy has the time and the author of its entry, so it never beats a later edit in the table. Each further call copies only
+    /// the entries that were written since. What older apps remove from the map stays in the table.
+    ///
+    /// Run it on one device. A copy counts as an edit, so a second device that copies at the same time can revive a removed record.
+    pub async fn adopt<L, V>(&self, map: &Map<L, V>) -> Result<Adopted> {
+        let (space, view, source) = (&self.0.space, self.0.view()?, map.0.in_batch(&self.0.space)?.object());
+        let (progress, name) = (progress(&self.0.path()?)?, map.0.path()?);
+        // Taken first, so that the snapshot has all entries that it covers.
+        let version = space.replica().version_vector()?;
+        let snapshot = space.snapshot()?;
+        let mut versions = rejoin_core::row::Fields::new();
+        let mut copied = VersionVector::new();
+        for (path, vector) in progress.values(&snapshot.rows())?.iter().filter_map(Value::as_map).flatten() {
+            if let (true, Value::Bytes(vector)) = (*path == name, vector) {
+                copied.merge(&codec::decode(vector).unwrap_or_default());
+            }
+            versions.insert(path.clone(), vector.clone());
+        }
+        let (mut skipped, mut has_news) = (Vec::new(), !versions.contains_key(&name));
+        let pick = |row: &RowKey, entries: &[Entry]| {
+            let entry = entries
+                .iter()
+                .max_by_key(|entry| entry.rank())
+                .filter(|entry| !copied.contains(&entry.dot))?;
+            let (key, record) = (decode_element(row.element()).ok()?, record_of(row, entry));
+            has_news = true;
+            skipped.extend(record.is_none().then(|| key.clone()));
+            Some((key, record?))
+        };
+        let copy = |tx: &mut Transaction<'_, Storage>, (key, record)| {
+            let row = view.row(tx, &key)?;
+            TableView::absorb(tx, row, record)
+        };
+        let copied = in_pages(space, snapshot, source, pick, copy).await?;
+        if has_news {
+            versions.insert(name, Value::Bytes(codec::encode(&version)));
+            space.work(|batch| Ok(progress.put(batch.rows(), versions)?)).await?;
+        }
+        Ok(Adopted { copied, skipped })
+    }
+}
+
+fn record_of(row: &RowKey, entry: &Entry) -> Option<StampedRecord> {
+    let Ok(Value::Map(fields)) = Value::decode(entry.payload.value()) else { return None };
+    let record = StampedRecord::whole(Stamp::new(entry.timestamp(), &entry.dot.replica), fields);
+    let fits = entry.payload.len() < PAGE_BYTES || record.clone().encode().is_ok();
+    (fits && expiry(row.kind(), &entry.payload).is_none()).then_some(record)
+}
+
+/// Writes what `pick` selects from the rows of an object, in transactions that undo skips. Counts the writes that return `true`.
+pub(super) async fn in_pages<I>(
+    space: &Space,
+    snapshot: Snapshot,
+    object: &Object,
+    mut pick: impl FnMut(&RowKey, &[Entry]) -> Option<I>,
+    write: impl Fn(&mut Transaction<'_, Storage>, I) -> Result<bool, WriteError>,
+) -> Result<usize> {
+    let (mut next, mut count) = (Some(Vec::new()), 0);
+    while let Some(from) = next.take() {
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        snapshot.rows().scan(object, &from, &mut |row, entries| {
+            if page.len() == PAGE_ROWS || bytes >= PAGE_BYTES {
+                next = Some(row.element().to_vec());
+                return ControlFlow::Break(());
+            }
+            if let Some(item) = pick(row, entries) {
+                page.push(item);
+                bytes +=
+                    row.as_bytes().len() + entries.iter().map(|entry| entry.payload.len()).sum::<usize>();
+            }
+            ControlFlow::Continue(())
+        })?;
+        let written = space.work(|batch| {
+            page.into_iter().try_fold(0, |count, item| Ok(count + usize::from(write(batch.rows(), item)?)))
+        });
+        count += written.await?;
+    }
+    Ok(count)
+}

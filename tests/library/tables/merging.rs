@@ -1,0 +1,160 @@
+//! Writes, merges and undo.
+
+use rejoin::{Change, Error, Result, Run, Scope, Step, Value};
+use serde_json::json;
+
+use super::{Pair, Task, task};
+use crate::{alone, folder, node, refused};
+
+#[tokio::test]
+async fn edits_of_different_fields_and_tags_all_stay() -> Result<()> {
+    let pair = Pair::new().await?;
+    let [ada, bo] = pair.tables::<Task>("tasks");
+    ada.insert("t1", task("Ship")).await?;
+    pair.meet().await?;
+    let (mut changes, mut one) = (pair.spaces[1].changes(), bo.watch_one("t1")?);
+    ada.update("t1", |task| task.done = true).await?;
+    ada.patch_at("t1", &["tags"], json!({ "red": true })).await?;
+    bo.patch("t1", json!({ "title": "Ship it" })).await?;
+    bo.patch_at("t1", &["tags"], json!({ "blue": true })).await?;
+    let mut feed = pair.spaces[1].feed(Scope::Space, None).await?;
+    assert!(matches!(feed.next().await?, Some(Step::Anew(_))));
+    pair.meet().await?;
+    let tags = [("blue".into(), true), ("red".into(), true)].into();
+    let merged = Task { title: "Ship it".into(), done: true, due: None, tags };
+    assert_eq!(
+        [ada.get("t1")?, bo.get("t1")?, one.next().await.flatten()],
+        [(); 3].map(|()| Some(merged.clone()))
+    );
+
+    // The row has two live entries now. Readers of changes get their union.
+    let Some(Change::Row { key, value: Some(value), .. }) = changes.next().await else { panic!("a row") };
+    assert_eq!((key, rejoin::core::value::from_value(value)?), (Some("t1".into()), merged.clone()));
+    let Some(Step::Changes(page)) = feed.next().await? else { panic!("changes") };
+    let after = page.changes.last().and_then(|change| change.after.as_ref()).expect("a record");
+    assert_eq!((after.read::<Task>()?, after.others.len()), (merged, 0));
+    assert_eq!(pair.spaces[1].explain("tasks", Some(&"t1".into()), 9)?[0].rows[0].live.len(), 2);
+    pair.net.close().await
+}
+
+#[tokio::test]
+async fn an_edit_revives_the_whole_record_and_a_stale_one_creates_nothing() -> Result<()> {
+    let pair = Pair::new().await?;
+    let [ada, bo] = pair.tables::<Task>("tasks");
+    for key in ["edited", "unchanged", "forced"] {
+        ada.insert(key, task("Ship")).await?;
+    }
+    pair.meet().await?;
+    bo.update("edited", |task| task.done = true).await?;
+    assert!(!bo.patch("unchanged", json!({ "done": false })).is_change());
+    assert!(!bo.insert("unchanged", task("Ship")).is_change());
+    pair.spaces[1]
+        .batch(|batch| Ok(batch.force().table(&bo).patch("forced", json!({ "done": false }))))
+        .await?;
+    ada.clear().await?;
+    assert!(
+        !ada.update("edited", |task| task.due = Some(1)).await?
+            && !ada.patch("edited", json!({ "due": 1 })).await?
+    );
+    assert!(ada.is_empty()?);
+    pair.meet().await?;
+    assert_eq!(
+        ada.records()?,
+        [("edited".into(), Task { done: true, ..task("Ship") }), ("forced".into(), task("Ship"))]
+    );
+
+    ada.upsert("new", json!({ "title": "Plan" })).await?;
+    bo.upsert("new", json!({ "due": 3 })).await?;
+    pair.meet().await?;
+    assert_eq!(bo.get("new")?, Some(Task { due: Some(3), ..task("Plan") }));
+    pair.net.close().await
+}
+
+#[tokio::test]
+async fn a_wrong_write_names_its_cause_and_changes_nothing() -> Result<()> {
+    let (node, board) = alone().await?;
+    let tasks = board.table::<Task>("tasks");
+    tasks.insert("t1", task("Ship")).await?;
+    let root = board.root()?;
+    refused(
+        tasks.patch("t1", json!({ "dnoe": true })).await,
+        "no field `dnoe`; choose from title, done, due, tags",
+    );
+    refused(tasks.patch("t1", json!({ "done": "yes" })).await, "would not fit its type");
+    refused(tasks.patch("t1", 5).await, "a record has named fields");
+    refused(tasks.unset("t1", &[]).await, "name the field");
+    refused(tasks.clone().keyed::<u64>().insert("five", task("x")).await, "type of keys");
+    refused(board.map::<String, u8>("tasks").put("a".into(), 1).await, "is a table");
+    let failed = board.batch(|batch| {
+        batch.table(&tasks).remove("t1");
+        batch.table(&tasks).upsert("t2", json!({ "due": "soon" }));
+        Ok(())
+    });
+    refused(failed.await, "would not fit");
+    assert_eq!(board.root()?, root);
+
+    let numbered = tasks.clone().keyed::<u64>();
+    numbered.insert(17, task("Count")).await?;
+    assert!(
+        tasks.update("17", |task| task.done = true).await?
+            && numbered.get(17.0)?.is_some_and(|task| task.done)
+    );
+    assert_eq!(
+        [tasks.path_of("a/b", "votes")?, numbered.path_of(17, "votes")?],
+        ["tasks/a%2Fb/votes", "tasks/17/votes"]
+    );
+    node.close().await
+}
+
+#[tokio::test]
+async fn undo_takes_back_own_fields_and_leaves_those_of_others() -> Result<()> {
+    let pair = Pair::new().await?;
+    let ([ada, bo], board) = (pair.tables::<Task>("tasks"), &pair.spaces[0]);
+    board.keep_undo(20).await?;
+    ada.insert("t1", task("Ship")).await?;
+    ada.patch("t1", json!({ "due": 1 })).await?;
+    ada.patch("t1", json!({ "due": 2, "title": "Mine", "done": true })).await?;
+    pair.meet().await?;
+    bo.patch("t1", json!({ "title": "Theirs" })).await?;
+    pair.meet().await?;
+    let undo = async || Ok::<_, Error>((board.undo().await?.expect("a step").rows, ada.get("t1")?));
+    assert_eq!(undo().await?, (1, Some(Task { due: Some(1), ..task("Theirs") })));
+    assert_eq!(undo().await?, (1, Some(task("Theirs"))));
+    board.redo().await?;
+    assert_eq!(ada.get("t1")?.and_then(|task| task.due), Some(1));
+    undo().await?;
+    assert_eq!(
+        undo().await?,
+        (0, Some(task("Theirs"))),
+        "the insert stays, because the other device has edited the record"
+    );
+
+    ada.insert("t2", task("Own")).await?;
+    ada.insert("t2", Task { done: true, ..task("Replaced") }).await?;
+    ada.remove("t2").await?;
+    for wanted in [Some(Task { done: true, ..task("Replaced") }), Some(task("Own")), None] {
+        undo().await?;
+        assert_eq!(ada.get("t2")?, wanted);
+    }
+    pair.net.close().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn merging_two_spaces_unites_the_fields_and_a_restart_keeps_the_index() -> Result<()> {
+    let home = folder();
+    let ada = node(&home).await;
+    let (one, other) = (ada.create("one").await?, ada.create("other").await?);
+    one.table::<Value>("tasks").upsert("t1", json!({ "title": "Ship" })).await?;
+    other.table::<Value>("tasks").upsert("t1", json!({ "done": true })).await?;
+    other.table::<Task>("tasks").index(&["-title"]).await?;
+    assert_eq!(other.merge_from(&one, Run::Write).await?[0].changed, 1);
+    assert_eq!(other.merge_from(&one, Run::Write).await?[0].changed, 0);
+    ada.close().await?;
+    let ada = node(&home).await;
+    let other = ada.space_named("other")?;
+    let found = other.table::<Task>("tasks").query().starting("title", "Sh");
+    assert_eq!(found.records()?, [("t1".into(), Task { done: true, ..task("Ship") })]);
+    assert_eq!(found.plan()?.index, Some(vec!["-title".into()]));
+    other.verify().await?;
+    ada.close().await
+}

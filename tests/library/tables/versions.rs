@@ -1,0 +1,104 @@
+//! Old and new versions of an app on one table, and maps that become tables.
+
+use std::time::Duration;
+
+use rejoin::{Result, Space, Table, Value};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value as Json, json};
+
+use super::{Pair, Task, task};
+use crate::{alone, refused};
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Old {
+    name: String,
+}
+
+#[derive(Debug, PartialEq, Serialize, Deserialize)]
+struct Person {
+    first: String,
+    last: String,
+}
+
+fn people(space: &Space) -> Result<Table<Person>> {
+    let split = |name: String| name.split_once(' ').map(|(first, last)| (first.to_owned(), last.to_owned()));
+    let join = |names: Option<(String, String)>| {
+        names.map(|(first, last)| format!("{first} {last}")).unwrap_or_default()
+    };
+    space.table("people").step(&["name"], &["first", "last"], split, join)
+}
+
+fn person(first: &str, last: &str) -> Person {
+    Person { first: first.into(), last: last.into() }
+}
+
+#[tokio::test]
+async fn fields_that_an_old_app_does_not_know_survive_its_writes() -> Result<()> {
+    let pair = Pair::new().await?;
+    let (new, old) = (pair.spaces[0].table::<Json>("people"), pair.spaces[1].table::<Old>("people"));
+    new.insert("p", json!({ "name": "Ada", "colour": "red" })).await?;
+    pair.meet().await?;
+    new.patch("p", json!({ "colour": "blue" })).await?;
+    old.update("p", |it| it.name = "Ada B".into()).await?;
+    old.insert("p", Old { name: "Ada L".into() }).await?;
+    pair.meet().await?;
+    assert_eq!(new.get("p")?, Some(json!({ "name": "Ada L", "colour": "blue" })));
+    pair.net.close().await
+}
+
+#[tokio::test]
+async fn a_step_follows_the_old_app_in_reads_queries_and_undo() -> Result<()> {
+    let (node, club) = alone().await?;
+    let (old, new) = (club.table::<Old>("people"), people(&club)?);
+    club.keep_undo(9).await?;
+    new.index(&["last"]).await?;
+    new.insert("p", person("Ada", "Byron")).await?;
+    // The old app keeps `first` and `last`, and must not make them look as new as its `name`.
+    old.insert("p", Old { name: "Bo King".into() }).await?;
+    assert_eq!(new.query().equal("last", "King").records()?, [("p".into(), person("Bo", "King"))]);
+    new.patch("p", json!({ "first": "Cy" })).await?;
+    assert_eq!(old.get("p")?, Some(Old { name: "Cy King".into() }));
+    club.undo().await?;
+    assert_eq!(
+        (new.get("p")?, old.get("p")?),
+        (Some(person("Bo", "King")), Some(Old { name: "Bo King".into() }))
+    );
+
+    old.insert("q", Old { name: "Plato".into() }).await?;
+    assert_eq!(new.unreadable()?.len(), 1, "`up` has no result for one word");
+    assert_eq!([new.settle().await?, new.settle().await?], [1, 0]);
+    let settled = club.table::<Person>("people").query().equal("last", "King");
+    assert_eq!((settled.keys()?, settled.plan()?.index.is_some()), (vec!["p".into()], true));
+    refused(old.step(&["name"], &["name"], |name: String| name, |name: String| name), "a new name");
+    node.close().await
+}
+
+#[tokio::test]
+async fn a_table_adopts_a_map_and_later_only_what_old_apps_wrote_since() -> Result<()> {
+    let (node, board) = alone().await?;
+    let (map, tasks) = (board.map::<String, Task>("tasks"), board.table::<Task>("tasks"));
+    (0..1_100).try_for_each(|number| map.put(format!("t{number}"), task("Old")).detach())?;
+    map.put_for("brief".into(), task("Soon gone"), Duration::from_secs(600)).await?;
+    board.map::<String, u8>("tasks").put("number".into(), 5).await?;
+    refused(tasks.insert("t", task("New")).await, "`adopt` copies a map");
+    let adopted = tasks.adopt(&map).await?;
+    assert_eq!((adopted.copied, adopted.skipped), (1_100, ["brief", "number"].map(Value::from).into()));
+
+    tasks.remove("t0").await?;
+    map.put("t1".into(), task("By an old app")).await?;
+    map.put("t2".into(), task("Overtaken")).await?;
+    tasks.patch("t2", json!({ "title": "By a new app" })).await?;
+    map.remove("t3").await?;
+    assert_eq!(tasks.adopt(&map).await?.copied, 2);
+    let titles = ["t0", "t1", "t2", "t3"].map(|key| tasks.get(key).expect("read").map(|task| task.title));
+    assert_eq!(
+        titles.each_ref().map(Option::as_deref),
+        [None, Some("By an old app"), Some("By a new app"), Some("Old")]
+    );
+    let root = board.root()?;
+    assert_eq!((tasks.adopt(&map).await?.copied, board.root()?), (0, root));
+
+    tasks.clear().await?;
+    tasks.insert("t", task("The emptied table stays writable beside the map")).await?;
+    node.close().await
+}
