@@ -148,27 +148,56 @@ impl fmt::Debug for Anew {
 impl Anew {
     /// Passes the snapshot's rows in scope to `visit` as insertions, at most 1,024 at a time. Stops at the first error.
     pub fn visit<E: From<Error>>(&self, visit: &mut dyn FnMut(&[Changed]) -> Result<(), E>) -> Result<(), E> {
-        let mut from = Vec::new();
-        loop {
-            let (mut page, mut next, mut bytes) = (Vec::new(), None, 0);
-            let rows = self.snapshot.0.visit_rows(&from, &mut |row, entries| {
-                if page.len() == PAGE || bytes > PAGE_BYTES {
-                    next = Some(row.as_bytes().to_vec());
-                    return ControlFlow::Break(());
-                }
-                if self.scope.covers(row) {
-                    bytes += entries.iter().map(|entry| entry.payload.len()).sum::<usize>();
-                    page.push(changed(row, &[], entries, None, (self.cursor.position(), 0)));
-                }
-                ControlFlow::Continue(())
-            });
-            rows.map_err(Error::from)?;
-            visit(&page)?;
-            match next {
-                Some(next) => from = next,
-                None => return Ok(()),
-            }
+        let mut next = Some(Vec::new());
+        while let Some(from) = next.take() {
+            visit(&self.page(&from, &mut next)?)?;
         }
+        Ok(())
+    }
+
+    /// Returns the pages of [`Anew::visit`] one at a time, for a reader that waits between them.
+    pub fn into_pages(self) -> SnapshotPages {
+        SnapshotPages { start: self, next: Some(Vec::new()) }
+    }
+
+    /// Reads the page that starts at a row. Sets `next` to the first row of the following page, if there is one.
+    fn page(&self, from: &[u8], next: &mut Option<Vec<u8>>) -> Result<Vec<Changed>> {
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        self.snapshot.0.visit_rows(from, &mut |row, entries| {
+            if page.len() == PAGE || bytes > PAGE_BYTES {
+                *next = Some(row.as_bytes().to_vec());
+                return ControlFlow::Break(());
+            }
+            if self.scope.covers(row) {
+                bytes += entries.iter().map(|entry| entry.payload.len()).sum::<usize>();
+                page.push(changed(row, &[], entries, None, (self.cursor.position(), 0)));
+            }
+            ControlFlow::Continue(())
+        })?;
+        Ok(page)
+    }
+}
+
+/// The rows of a feed's snapshot, in at least one page. See [`Anew::into_pages`].
+#[derive(Debug)]
+pub struct SnapshotPages {
+    start: Anew,
+    next: Option<Vec<u8>>,
+}
+
+impl SnapshotPages {
+    /// Returns whether the last page has been returned.
+    pub const fn is_finished(&self) -> bool {
+        self.next.is_none()
+    }
+}
+
+impl Iterator for SnapshotPages {
+    type Item = Result<Vec<Changed>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let from = self.next.take()?;
+        Some(self.start.page(&from, &mut self.next))
     }
 }
 

@@ -60,7 +60,7 @@ pub use commit::Commit;
 pub use copy::{Copied, Run};
 pub use error::{Error, Result};
 pub use explain::{Author, Ended, Explained, Why, Wrote};
-pub use feed::{Anew, Changed, Feed, Page, Scope, Shown, Step};
+pub use feed::{Anew, Changed, Feed, Page, Scope, Shown, SnapshotPages, Step};
 pub use fork_conflicts::Lost;
 pub use handles::{
     Adopted, BoundedCounter, Checkpoints, Counter, Duplicate, Flag, Index, Job, Line, List, LiveMap,

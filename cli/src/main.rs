@@ -11,21 +11,25 @@
 //! | [`dispatch`] | the choice between the running node and a node in this process |
 //! | [`serve`] | the running node |
 //! | [`socket`] | commands through a running node |
+//! | [`gateway`] | the data of a running node over HTTP |
 //! | [`commands`] | what each command does to a node, as JSON values |
 //! | [`render`] | those values as text |
 //! | [`pages`] | the list of commands, completions and the manual |
 //! | [`request`], [`answer`] | the input and the output of a command |
 //! | [`arguments`] | the command line and its help |
+//! | [`access`] | the bearer tokens of the gateway |
 //! | [`input`] | input files: encodings, JSON, tables |
 //! | [`observe`] | logs, traces, metrics, health |
 //! | [`failure`], [`phrases`], [`heap`] | exit codes; text for several modules; the allocator's setup |
 
+mod access;
 mod answer;
 mod arguments;
 mod commands;
 mod dispatch;
 mod doctor;
 mod failure;
+mod gateway;
 #[cfg(unix)]
 mod heap;
 mod input;

@@ -15,6 +15,7 @@ use tokio::sync::Notify;
 
 use crate::arguments::{self, Serve};
 use crate::failure::{Failure, LOCK_PAUSE, LOCK_RETRIES, talk};
+use crate::gateway::{self, Gateway};
 use crate::observe::{self, Endpoint};
 use crate::phrases;
 use crate::socket::{self, Socket};
@@ -43,7 +44,13 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         Some(address) => Some(Endpoint::open(address).await?),
         None => None,
     };
-    let metrics = endpoint.as_ref().map(Endpoint::address);
+    let gateway = Gateway::open(data, &options.http)?;
+    let urls = [
+        ("metrics", endpoint.as_ref().map(Endpoint::address)),
+        ("http", gateway.as_ref().map(Gateway::address)),
+    ];
+    let urls =
+        urls.into_iter().filter_map(|(event, url)| Some(json!({ "event": event, "addr": url? }))).collect();
     let node = tokio::select! {
         biased;
         _ = signals.received() => return Ok(()),
@@ -59,7 +66,8 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
     }
     let listens = Notify::new();
     tokio::select! {
-        () = announce(&node, &listens, reader, metrics) => {}
+        () = announce(&node, &listens, reader, urls) => {}
+        () = gateway::serve(gateway, &node) => {}
         () = answer(endpoint, &node) => {}
         () = tell_incidents(&node, &listens, reader) => {}
         () = tell_full(&node, reader) => {}
@@ -185,6 +193,7 @@ fn in_words(event: &Value) -> String {
             format!("{who}{place} reach it at {}", text("addr"))
         }
         "metrics" => format!("Its metrics are at {}", text("addr")),
+        "http" => format!("HTTP clients with a token from `rejoin access add` reach it at {}", text("addr")),
         "full" => {
             let [limit, waiting] =
                 ["limit", "waiting"].map(|field| event[field].as_u64().unwrap_or_default());
@@ -292,8 +301,8 @@ fn describe(space: &str, what: &What) -> Value {
     }
 }
 
-/// Prints each new listen address.
-async fn announce(node: &Node, listens: &Notify, reader: Reader, mut metrics: Option<String>) {
+/// Prints each new listen address, and after the first one the events in `urls`.
+async fn announce(node: &Node, listens: &Notify, reader: Reader, mut urls: Vec<Value>) {
     let Some(network) = node.network() else { return };
     let mut listening = network.listening();
     let mut told: Vec<Multiaddr> = Vec::new();
@@ -305,8 +314,8 @@ async fn announce(node: &Node, listens: &Notify, reader: Reader, mut metrics: Op
             reader.tell(&json!({ "event": "listening", "addr": address, "page": page }));
             listens.notify_one();
         }
-        if let Some(address) = metrics.take_if(|_| !now.is_empty()) {
-            reader.tell(&json!({ "event": "metrics", "addr": address }));
+        if !now.is_empty() {
+            urls.drain(..).for_each(|event| reader.tell(&event));
         }
         told = now;
         if listening.changed().await.is_err() {

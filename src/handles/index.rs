@@ -103,6 +103,7 @@ where
             to: Bound::Unbounded,
             starting: None,
             after: None,
+            position: None,
             back: false,
             limit: usize::MAX,
             error: None,
@@ -125,6 +126,7 @@ pub struct Query<K, V> {
     to: Bound<Value>,
     starting: Option<String>,
     after: Option<(Value, Value)>,
+    position: Option<Vec<u8>>,
     back: bool,
     limit: usize,
     error: Option<Error>,
@@ -200,7 +202,7 @@ where
 
     /// Returns the index position of the previous page's last entry.
     fn place(&self, reader: &Reader<'_, Storage>) -> Result<Option<Vec<u8>>> {
-        let Some((key, value)) = &self.after else { return Ok(None) };
+        let Some((key, value)) = &self.after else { return Ok(self.position.clone()) };
         let object = self.index.at.view()?.object();
         let (mut element, mut kept) = (encode_element(key)?, None);
         // The row may spell its key differently from `K`.
@@ -367,4 +369,17 @@ fn is_beyond(value: &Value, bound: &Bound<Value>, side: Ordering) -> bool {
 fn newest(entries: &[Entry]) -> Option<Value> {
     let newest = entries.iter().max_by_key(|entry| entry.rank())?;
     Value::decode(newest.payload.value()).ok()
+}
+
+impl Query<Value, Value> {
+    /// Returns the position of an entry in the index. It is short even for a long value, so a server can hand it to a
+    /// client that will ask for the next page.
+    pub fn position(&self, key: &Value, value: &Value) -> Result<Vec<u8>> {
+        Ok(self.index.spec.place(value, &encode_element(key)?))
+    }
+
+    /// Continues after a [position](Query::position).
+    pub fn after_position(self, position: Vec<u8>) -> Self {
+        Self { after: None, position: Some(position), ..self }
+    }
 }

@@ -160,6 +160,12 @@ impl Node {
         self.0.keys.peer()
     }
 
+    /// Returns the data directory, or `None` for a node in memory.
+    #[cfg(not(target_family = "wasm"))]
+    pub fn directory(&self) -> Option<&Path> {
+        self.0.settings.path.as_deref()
+    }
+
     /// Returns the addresses that this node listens on.
     pub fn addresses(&self) -> Vec<Multiaddr> {
         self.0.network.as_ref().map(|network| network.listening().borrow().clone()).unwrap_or_default()

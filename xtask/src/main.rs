@@ -3,9 +3,9 @@
 //! | modules | job |
 //! |---|---|
 //! | [`steps`], [`run`] | the checks of CI, and their runner |
-//! | [`cache`], [`setup`], [`command`], [`files`] | the build folder, missing tools, processes, files |
+//! | [`cache`], [`setup`], [`command`], [`files`], [`node`] | the build folder, missing tools, processes, files, a running node |
 //! | [`workspace`], [`wasm`], [`npm`], [`dist`] | builds and packages |
-//! | [`npm_tests`], [`install`], [`quick_start`], [`observe`], [`wasm_pack`] | checks that need more than cargo |
+//! | [`npm_tests`], [`install`], [`quick_start`], [`observe`], [`gateway`], [`wasm_pack`] | checks that need more than cargo |
 //! | [`soak`], [`scoreboard`], [`fuzz`], [`mod@bench`] | long runs |
 //! | [`web`], [`playground`] | the example pages |
 
@@ -15,7 +15,9 @@ mod command;
 mod dist;
 mod files;
 mod fuzz;
+mod gateway;
 mod install;
+mod node;
 mod npm;
 mod npm_tests;
 mod observe;
@@ -44,6 +46,8 @@ Check
     test [STEP...]      run every step of CI, or the named ones; --quick is `test format clippy`
     steps               list the steps
     npm-test            test the npm package in Node, in Chromium and with bundlers; as root, since a test mounts a disk
+    gateway [--load] [PROGRAM]
+                        check the HTTP gateway with schemathesis; --load measures the optimised one. PROGRAM is a built `rejoin`
     wasm-pack           build the bare classes with wasm-pack, and use them in Node
     webrtc              build and test the experimental WebRTC transport
 
@@ -119,6 +123,7 @@ fn main() -> ExitCode {
         ["npm"] => with_cache(npm::pack),
         ["npm-test" | "browser"] => with_cache(npm_tests::all),
         ["webrtc"] => with_cache(npm_tests::webrtc),
+        ["gateway", rest @ ..] => with_cache(|top| gateway::command(top, rest)),
         ["observe"] => with_cache(observe::run),
         ["playground"] => with_cache(|top| playground::run(top, playground::PORT)),
         ["playground", "--port", port] => match port.parse() {

@@ -1,13 +1,14 @@
 //! Checks a node's metrics and the alerts of docs/observe with Prometheus' `promtool`.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use crate::command::Line;
+use crate::node::Node;
 use crate::{cache, files, workspace};
 
 /// Longer than a node takes to answer.
@@ -76,39 +77,10 @@ fn promtool(tools: &Path) -> Result<PathBuf, String> {
     if status.success() && runs(&unpacked) { Ok(unpacked) } else { Err(help(format!("`{line}`: {status}"))) }
 }
 
-/// A node that is killed when this is dropped.
-struct Node(Child);
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        // It may have ended already.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 /// The metrics of a node with one space.
 fn metrics(rejoin: &Path, target: &Path) -> Result<String, String> {
-    let data = target.join("observe");
-    let begin = |words: &str| {
-        let mut command = Command::new(rejoin);
-        command.arg("--data").arg(&data).args(words.split(' ')).stdout(Stdio::piped());
-        command.spawn().map_err(|error| format!("cannot start {}: {error}", rejoin.display()))
-    };
-    // Left by an earlier run.
-    let _ = fs::remove_dir_all(&data);
-    let made = begin("new board")?.wait().map_err(|error| error.to_string())?;
-    if !made.success() {
-        return Err(format!("`rejoin new board` failed ({made})"));
-    }
-    let mut node = Node(begin("serve --no-mdns --listen /ip4/127.0.0.1/tcp/0 --metrics 127.0.0.1:0")?);
-    let said = BufReader::new(node.0.stdout.take().expect("piped")).lines().map_while(Result::ok);
-    let place = said.filter(|line| line.contains("\"metrics\"")).find_map(|line| {
-        let (_, rest) = line.split_once("http://")?;
-        Some(rest.split_once("/metrics")?.0.to_owned())
-    });
-    get(&place.ok_or("the node does not say where its metrics are")?)
-        .map_err(|error| format!("no metrics: {error}"))
+    let (_node, place) = Node::start(rejoin, &target.join("observe"), "metrics")?;
+    get(&place).map_err(|error| format!("no metrics: {error}"))
 }
 
 fn get(place: &str) -> std::io::Result<String> {

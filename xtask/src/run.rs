@@ -27,6 +27,7 @@ pub(crate) fn test(top: &Path, steps: &[&Step]) -> Result<(), String> {
     setup::install_missing(top)?;
     setup::system_package(top, "ip -V", "iproute2")?;
     setup::system_package(top, "openssl version", "openssl")?;
+    setup::system_package(top, "curl --version", "curl")?;
     cache::copy_checkout(top)?;
     // A copy, because cargo replaces this program when the checkout changes during the run.
     let xtask = cache::target().join("xtask");

@@ -4,7 +4,7 @@ use std::env;
 use std::path::Path;
 
 use crate::command::{Line, run};
-use crate::{install, npm, npm_tests, observe, workspace};
+use crate::{gateway, install, npm, npm_tests, observe, workspace};
 
 /// The variable that holds the simulator's base seed. It follows from the commit, so each commit gets new schedules.
 pub(crate) const SEED: &str = "REJOIN_COMMIT_SEED";
@@ -37,6 +37,7 @@ pub(crate) const ALL: &[Step] = {
         Step { name: "workspace", lane: Foreground, work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
         Step { name: "examples",  lane: Foreground, work: workspace::examples,    about: "today's examples and the released ones" },
         Step { name: "observe",   lane: Foreground, work: observe::run,           about: "metrics and alerts, checked by promtool" },
+        Step { name: "gateway",   lane: Foreground, work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },
         Step { name: "install",   lane: Foreground, work: install::run,           about: "the crates, the archive and the git address, used from outside" },
         Step { name: "npm",       lane: Background, work: npm::pack,              about: "builds and packs the npm package" },
         Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "its types, and its tests in Node" },

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use clap_complete::Shell;
 use rejoin::{Multiaddr, PeerId, Role, Ticket};
 
+use super::access::{Access, Http};
 use super::files::{Backup, Batch, Import, Merge, Restore};
 use super::history::{Adopt, Feed, Revoke};
 use super::objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
@@ -192,6 +193,9 @@ the ids of others.")]
     },
     /// Keep all spaces in sync until you press Ctrl-C. It runs a node, which other commands then use.
     Serve(Serve),
+    /// Manage the bearer tokens of `serve --http`.
+    #[command(subcommand)]
+    Access(Access),
     /// Read and change a counter.
     #[command(subcommand)]
     Counter(Counter),
@@ -381,6 +385,8 @@ pub(crate) struct Serve {
     /// Serve `/metrics`, `/healthz` and `/readyz` over HTTP. Default address: 127.0.0.1:9464.
     #[arg(long, value_name = "ADDR", num_args = 0..=1, default_missing_value = "127.0.0.1:9464")]
     pub(crate) metrics: Option<SocketAddr>,
+    #[command(flatten)]
+    pub(crate) http: Http,
     /// Write logs to standard error, with a correlation id for each change. $REJOIN_LOG sets the level.
     #[arg(long, value_name = "FORMAT")]
     pub(crate) log: Option<Format>,

@@ -54,6 +54,13 @@ serve
 serve --listen /ip4/0.0.0.0/tcp/7000/ws     # a fixed port for browsers
 serve --connections 500                     # at most 500 connected devices
 serve --metrics --log json                  # for Prometheus and a log collector
+serve --http                                # for curl and backends
+access add cron --space board --may write --expires 90d
+access add backend --all-spaces --may admin --rate 5000
+access ls
+access ls --json
+access rm cron
+access rm backend --json
 counter add board/likes
 counter add board/likes 5 --once order-17   # a retry does not count again
 counter get board/likes

@@ -21,7 +21,7 @@ const TASKS: [(&str, &[&str]); 9] = [
     ("Follow and undo changes", &["watch", "feed", "undo", "redo", "token", "forget-once"]),
     ("Closed spaces", &["members", "invitations", "rename", "quota", "revoke", "adopt"]),
     ("Back up and recover", &["voters", "backup", "restore", "verify", "salvage", "lost", "record"]),
-    ("This device", &["init", "protect", "leave", "forget", "purge"]),
+    ("This device", &["init", "protect", "access", "leave", "forget", "purge"]),
     ("Learn more", &["demo", "commands", "man", "completions"]),
 ];
 

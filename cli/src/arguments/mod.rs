@@ -1,5 +1,6 @@
 //! The arguments of the command, their help, and the settings from the environment.
 
+mod access;
 mod command;
 mod environment;
 mod examples;
@@ -10,6 +11,7 @@ mod history;
 mod objects;
 mod values;
 
+pub(crate) use access::{Access, Http, NewAccess};
 pub(crate) use command::{Command, Serve};
 pub(crate) use environment::{default_directory, tuned};
 pub(crate) use files::{Backup, Batch, Import, Merge, Restore};

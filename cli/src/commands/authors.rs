@@ -7,13 +7,13 @@ use rejoin::{Author, Member, PeerId, Space};
 use serde_json::{Value, json};
 
 /// Caches each author, because an answer may have millions of rows.
-pub(super) struct Authors<'a> {
+pub(crate) struct Authors<'a> {
     space: &'a Space,
     known: BTreeMap<ReplicaId, Option<Author>>,
 }
 
 impl<'a> Authors<'a> {
-    pub(super) const fn of(space: &'a Space) -> Self {
+    pub(crate) const fn of(space: &'a Space) -> Self {
         Self { space, known: BTreeMap::new() }
     }
 

@@ -15,7 +15,7 @@ use crate::input::{self, Mistake, Place};
 /// One line of a transaction.
 #[derive(Deserialize)]
 #[serde(untagged, deny_unknown_fields)]
-enum Act {
+pub(crate) enum Act {
     Put { map: String, put: Value, value: Value },
     Delete { map: String, rm: Value },
     Insert { set: String, add: Value },
@@ -30,7 +30,21 @@ enum Act {
 }
 
 impl Act {
-    fn apply(self, space: &Space, batch: &mut Batch<'_, '_>) {
+    pub(crate) fn path(&self) -> &str {
+        match self {
+            Self::Put { map, .. } | Self::Delete { map, .. } => map,
+            Self::Insert { set, .. } | Self::Remove { set, .. } => set,
+            Self::Add { counter, .. } => counter,
+            Self::Increment { bounded, .. }
+            | Self::Decrement { bounded, .. }
+            | Self::Transfer { bounded, .. } => bounded,
+            Self::Set { register, .. } => register,
+            Self::Push { list, .. } => list,
+            Self::Append { log, .. } => log,
+        }
+    }
+
+    pub(crate) fn apply(self, space: &Space, batch: &mut Batch<'_, '_>) {
         match self {
             Self::Put { map, put, value } => batch.put(&space.map::<Value, Value>(&map), put, value),
             Self::Delete { map, rm } => batch.delete(&space.map::<Value, Value>(&map), &rm),
@@ -129,7 +143,7 @@ pub(super) async fn batch(
 }
 
 /// Parses JSON lines or an array. Also returns a canonical text that ignores spacing and field order.
-fn read(text: &str) -> Result<(Vec<Act>, String), Mistake> {
+pub(crate) fn read(text: &str) -> Result<(Vec<Act>, String), Mistake> {
     let (mut input, mut acts, mut described) =
         (input::json::Json::new(text.as_bytes(), Place::START), Vec::new(), String::new());
     let mut act = |input: &mut input::json::Json<'_>| {

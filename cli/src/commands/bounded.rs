@@ -47,7 +47,7 @@ pub(super) async fn bounded(
 /// A full replica id in a line of a batch.
 #[derive(Deserialize)]
 #[serde(try_from = "String")]
-pub(super) struct Whole(pub(super) ReplicaId);
+pub(crate) struct Whole(pub(super) ReplicaId);
 
 impl TryFrom<String> for Whole {
     type Error = CodecError;

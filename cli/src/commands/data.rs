@@ -19,9 +19,9 @@ use crate::failure::Failure;
 /// A row of a map.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Pair {
-    pub(super) key: Value,
-    pub(super) value: Value,
+pub(crate) struct Pair {
+    pub(crate) key: Value,
+    pub(crate) value: Value,
 }
 
 pub(super) async fn counter(
@@ -147,7 +147,7 @@ pub(super) async fn map(
 
 /// Resolves an argument to a map key. It is text, unless the map only has another key that prints the same, such as
 /// `17` or `[1,2]`.
-pub(super) fn named(space: &Space, path: &str, word: &str) -> Result<Value, Error> {
+pub(crate) fn named(space: &Space, path: &str, word: &str) -> Result<Value, Error> {
     let (map, text) = (LwwMapView::at(path)?, Value::from(word));
     let parsed = value(word).ok();
     let numbers = parsed.as_ref().and_then(Value::spellings).into_iter().flatten().take(2);

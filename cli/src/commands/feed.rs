@@ -67,7 +67,7 @@ fn pages(
     feed.cursor().filter(|_| is_empty).map_or(Ok(()), |cursor| page(false, &[], cursor))
 }
 
-fn change(change: &Changed, authors: &mut Authors<'_>) -> Value {
+pub(crate) fn change(change: &Changed, authors: &mut Authors<'_>) -> Value {
     let origin =
         change.origin.map(|origin| json!({ "author": origin.author.to_string(), "local": origin.local }));
     let author =

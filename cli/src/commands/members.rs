@@ -15,7 +15,7 @@ use crate::failure::Failure;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Creates a ticket as text. Tickets of an open space have no role and no expiry.
-pub(super) async fn invite(
+pub(crate) async fn invite(
     space: &Space,
     role: Option<Role>,
     expires: Option<Duration>,

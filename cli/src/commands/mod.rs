@@ -1,5 +1,6 @@
 //! Runs commands on a node. Each command answers with JSON values, which [`crate::render`] turns into text.
 
+mod access;
 mod authors;
 pub(crate) mod backup;
 mod batch;
@@ -39,7 +40,13 @@ use crate::arguments::{Command, Queue, Receipt};
 use crate::failure::Failure;
 use crate::input;
 use crate::request::Request;
+pub(crate) use authors::Authors;
+pub(crate) use batch::read as read_batch;
 pub(crate) use check::Check;
+pub(crate) use data::{Pair, named as map_key};
+pub(crate) use feed::change;
+pub(crate) use members::invite;
+pub(crate) use resolve::value;
 
 /// Runs a command.
 pub(crate) async fn run(node: &Node, request: &Request, answer: &mut Answer<'_>) -> Result<(), Failure> {
@@ -141,6 +148,7 @@ async fn perform(
         }
         Command::Revoke(asked) => revoke::revoke(node, asked, answer).await?,
         Command::Adopt(asked) => revoke::adopt(node, asked, receipt, answer).await?,
+        Command::Access(command) => access::access(node, command, answer)?,
         Command::Ls { space } => spaces::objects(node, space, answer)?,
         // `run_once` prints the token.
         Command::Token { .. } => {}

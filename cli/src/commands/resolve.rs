@@ -40,7 +40,7 @@ pub(super) fn space(node: &Node, name: &str) -> Result<Space, Failure> {
 }
 
 /// Parses a value: JSON, or a bare word as text. A whole number that is too large to store is text too.
-pub(super) fn value(word: &str) -> Result<Value, Failure> {
+pub(crate) fn value(word: &str) -> Result<Value, Failure> {
     Raw { text: word.into(), place: Place::START }.parse().or_else(|Mistake(why)| {
         let is_fraction = word.contains('.') && serde_json::from_str::<f64>(word).is_ok();
         if is_fraction || word.trim_start().starts_with(['{', '[', '"']) {

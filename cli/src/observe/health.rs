@@ -3,7 +3,7 @@
 use rejoin::Node;
 
 /// Returns one line for each reason why the node is not ready.
-pub(super) fn obstacles(node: &Node) -> Vec<String> {
+pub(crate) fn obstacles(node: &Node) -> Vec<String> {
     let mut found: Vec<String> =
         node.unusable().iter().map(|(id, why)| format!("the space {id:?} cannot be used: {why}")).collect();
     for space in node.spaces() {

@@ -28,6 +28,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::failure::Failure;
+pub(crate) use health::obstacles;
 pub(crate) use identity::name;
 pub(crate) use logs::Format;
 use logs::Logs;

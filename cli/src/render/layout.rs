@@ -6,7 +6,7 @@ use serde_json::Value;
 use super::look::{Look, Tone};
 use super::values::{data, items, lines, member, plain, when};
 use super::{code, explain, status, table};
-use crate::arguments::{Bounded, Command, Counter, Doc, List, Log, Map, Queue, Register, Set};
+use crate::arguments::{Access, Bounded, Command, Counter, Doc, List, Log, Map, Queue, Register, Set};
 use crate::phrases::count;
 
 /// How the values of one command are shown.
@@ -71,6 +71,11 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
         Command::Batch { .. } => Render::Field("acts"),
         Command::Token { .. } => Render::Field("token"),
         Command::ForgetOnce { .. } => Render::Field("forgotten"),
+        Command::Access(Access::Add(_)) => Render::Field("bearer"),
+        Command::Access(Access::Ls) => {
+            Render::Table(&["name", "may", "spaces", "rate", "streams", "expires"])
+        }
+        Command::Access(Access::Rm { .. }) => Render::Field("name"),
         Command::Peers => Render::Peers,
         Command::Explain(_) => Render::Explained,
         Command::Diff { .. } => Render::Diff,

@@ -17,6 +17,7 @@
 //! | [`backup`] | round trips, errors, kills, full disks |
 //! | [`rollback`] | copies, restored backups and damaged stores lose nothing, and are reported |
 //! | [`observe`] | logs, traces and metrics; the alerts and panels of docs/observe use existing metrics |
+//! | [`gateway`] | HTTP clients: data, tokens, event streams, kills, limits |
 //! | [`disk`] | full and read-only disks |
 //! | [`nearby`] | devices on one network find each other without an address |
 //! | [`process`] | signals, locks, concurrent commands, long paths |
@@ -37,6 +38,7 @@ mod disk;
 mod doctor;
 mod errors;
 mod feed;
+mod gateway;
 mod hostile;
 mod hub;
 mod human;

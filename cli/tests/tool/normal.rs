@@ -40,6 +40,7 @@ fn field(name: &str, value: &Value) -> Value {
     match (number, value) {
         (Some((_, placeholder)), Value::Number(_)) => (*placeholder).into(),
         (_, Value::String(_)) if name == "file" => "<file>".into(),
+        (_, Value::String(_)) if name == "bearer" => "<bearer>".into(),
         // The findings of `doctor` depend on the machine.
         (_, Value::String(_)) if name == "found" => "<words>".into(),
         // The hash of a change decides whether the document is also saved whole, which adds one change.

@@ -100,6 +100,13 @@ const SCRIPT: &[(&str, &[&str], Option<&str>)] = &[
     ("counter-add-again", &["counter", "add", "board/likes", "5", "--once", "k1"], None),
     ("batch-once", &["batch", "board", "--once", "k2"], Some("{\"counter\":\"likes\",\"add\":-1}\n")),
     ("forget-once", &["forget-once", "board", "--days", "30"], None),
+    (
+        "access-add",
+        &["access", "add", "cron", "--space", "board", "--may", "write", "--expires", "90d"],
+        None,
+    ),
+    ("access-ls", &["access", "ls"], None),
+    ("access-rm", &["access", "rm", "cron"], None),
     ("token", &["token", "board"], None),
     ("leave", &["leave", "board"], None),
     ("query", &["query", "board/cities", "--by", "n", "--by", "", "--back", "--limit", "2"], None),

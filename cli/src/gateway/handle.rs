@@ -1,0 +1,118 @@
+//! The steps of a request: find its route, check its token and rights, find its space, and run it.
+
+use std::time::{Duration, Instant};
+
+use hyper::Request;
+use hyper::body::{Bytes, Incoming};
+use rejoin::{Node, Space};
+use tokio::sync::Mutex;
+
+use super::call::{Call, check_path, long_read};
+use super::clients::Clients;
+use super::parameters::Parameters;
+use super::problem::{Kind, Problem};
+use super::reply::{self, Reply};
+use super::routes::{Action, OPENAPI, OfSpace, Route};
+use super::{feed, reads, spaces, writes};
+use crate::observe;
+
+/// How long a check of readiness is reused. It needs no token, so it must stay cheap.
+const READINESS: Duration = Duration::from_secs(1);
+const PLAIN: &str = "text/plain; charset=utf-8";
+
+pub(super) struct Handler {
+    node: Node,
+    pub(super) clients: Clients,
+    readiness: Mutex<Option<(Instant, bool)>>,
+}
+
+impl Handler {
+    pub(super) fn new(node: Node, clients: Clients) -> Self {
+        Self { node, clients, readiness: Mutex::default() }
+    }
+
+    pub(super) async fn answer(&self, request: Request<Incoming>) -> Reply {
+        // Only a client with a token may keep a connection.
+        let route = match Route::find(request.method(), request.uri().path()) {
+            Ok(route) if route.needs.is_some() => route,
+            Ok(route) => return reply::closing(self.public(route.action).await),
+            Err(problem) => return reply::closing(problem.into()),
+        };
+        let (method, start) = (request.method().clone(), Instant::now());
+        let client = match self.clients.admit(request.headers()) {
+            Ok(client) => client,
+            Err(problem) if problem.kind == Kind::TooManyRequests => return problem.into(),
+            Err(problem) => return reply::closing(problem.into()),
+        };
+        let (head, body) = request.into_parts();
+        let run = async {
+            if Some(client.grant.may) < route.needs {
+                let words =
+                    "this token lacks the right: `rejoin access add --may` sets the rights of a new one";
+                return Err(Problem::new(Kind::NotAllowed, words));
+            }
+            let parameters = Parameters::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+            let names = route.names(head.uri.path())?;
+            self.run(
+                route.action,
+                Call { client: client.clone(), names, parameters, headers: head.headers, body },
+            )
+            .await
+        };
+        let reply = run.await.unwrap_or_else(Reply::from);
+        let (status, millis) = (reply.status().as_u16(), start.elapsed().as_millis());
+        tracing::debug!(access = client.grant.name, %method, route = route.pattern, status, millis, "an HTTP request");
+        reply
+    }
+
+    async fn run(&self, action: Action, mut call: Call) -> Result<Reply, Problem> {
+        match action {
+            Action::ListSpaces => spaces::list(&self.node, call).await,
+            Action::AddSpace => spaces::add(&self.node, call).await,
+            Action::In(action) => {
+                let space = spaces::find(&self.node, &call.client.grant, &call.names.space)?;
+                check_path(&call.names.path)?;
+                call.catch_up(&space).await?;
+                in_space(action, space, call).await
+            }
+            Action::Alive | Action::Ready | Action::Describe => Ok(self.public(action).await),
+        }
+    }
+
+    async fn public(&self, action: Action) -> Reply {
+        match action {
+            Action::Describe => reply::whole(reply::JSON, Bytes::from_static(OPENAPI.as_bytes())),
+            Action::Ready if self.is_ready().await => reply::whole(PLAIN, "ready\n".into()),
+            Action::Ready => {
+                Problem::new(Kind::Unavailable, "the hub is not ready: `rejoin doctor` says why").into()
+            }
+            _ => reply::whole(PLAIN, "ok\n".into()),
+        }
+    }
+
+    async fn is_ready(&self) -> bool {
+        let mut last = self.readiness.lock().await;
+        match *last {
+            Some((at, is_ready)) if at.elapsed() < READINESS => is_ready,
+            _ => {
+                let is_ready = long_read(|| observe::obstacles(&self.node).is_empty()).await;
+                last.insert((Instant::now(), is_ready)).1
+            }
+        }
+    }
+}
+
+async fn in_space(action: OfSpace, space: Space, call: Call) -> Result<Reply, Problem> {
+    match action {
+        OfSpace::Get => reads::get(&space, call).await,
+        OfSpace::List => reads::list(&space, call).await,
+        OfSpace::Query => reads::query(&space, call).await,
+        OfSpace::Count => reads::count(&space, call).await,
+        OfSpace::Put => writes::put(&space, call).await,
+        OfSpace::Delete => writes::delete(&space, call).await,
+        OfSpace::Add => writes::add(&space, call).await,
+        OfSpace::Batch => writes::batch(&space, call).await,
+        OfSpace::Feed => feed::feed(space, call).await,
+        OfSpace::Status => spaces::status(&space).await,
+    }
+}

@@ -1,0 +1,170 @@
+//! The table of routes. A test compares it with the OpenAPI document.
+
+use hyper::Method;
+use hyper::header::ALLOW;
+
+use super::parameters::decoded;
+use super::problem::{Kind, Problem};
+use crate::access::Right::{self, Admin, Read, Write};
+
+/// The OpenAPI document.
+pub(super) const OPENAPI: &str = include_str!("openapi.json");
+
+/// What a route does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Action {
+    Alive,
+    Ready,
+    Describe,
+    ListSpaces,
+    AddSpace,
+    In(OfSpace),
+}
+
+/// What a route does in one space.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum OfSpace {
+    Get,
+    Put,
+    Delete,
+    List,
+    Count,
+    Add,
+    Batch,
+    Query,
+    Feed,
+    Status,
+}
+
+pub(super) struct Route {
+    method: &'static str,
+    pub(super) pattern: &'static str,
+    /// `None` if it needs no token.
+    pub(super) needs: Option<Right>,
+    pub(super) action: Action,
+    /// The names that its query string may have, in groups.
+    pub(super) parameters: &'static [&'static [&'static str]],
+}
+
+const READING: &[&str] = &["after", "read_from", "within"];
+const WRITING: &[&str] = &["after", "confirm", "within"];
+const PAGING: &[&str] = &["limit", "page"];
+const QUERY: &[&str] = &["by", "equal", "from", "to", "starting", "back"];
+
+#[rustfmt::skip]
+const ROUTES: &[Route] = {
+    use Action::{AddSpace, Alive, Describe, In, ListSpaces, Ready};
+    use OfSpace::{Add, Batch, Count, Delete, Feed, Get, List, Put, Query, Status};
+    &[
+        route("GET",    "/v1/spaces/{space}/maps/{path}/{key}", Some(Read),  In(Get),    &[READING]),
+        route("PUT",    "/v1/spaces/{space}/maps/{path}/{key}", Some(Write), In(Put),    &[WRITING, &["ttl", "force"]]),
+        route("DELETE", "/v1/spaces/{space}/maps/{path}/{key}", Some(Write), In(Delete), &[WRITING]),
+        route("GET",    "/v1/spaces/{space}/maps/{path}",       Some(Read),  In(List),   &[READING, PAGING, &["starting"]]),
+        route("GET",    "/v1/spaces/{space}/counters/{path}",   Some(Read),  In(Count),  &[READING]),
+        route("POST",   "/v1/spaces/{space}/counters/{path}",   Some(Write), In(Add),    &[WRITING]),
+        route("POST",   "/v1/spaces/{space}/batch",             Some(Write), In(Batch),  &[WRITING, &["force"]]),
+        route("GET",    "/v1/spaces/{space}/query/{path}",      Some(Read),  In(Query),  &[READING, PAGING, QUERY]),
+        route("GET",    "/v1/spaces/{space}/feed",              Some(Read),  In(Feed),   &[READING, &["since", "under"]]),
+        route("GET",    "/v1/spaces/{space}/status",            Some(Read),  In(Status), &[READING]),
+        route("GET",    "/v1/spaces",                           Some(Read),  ListSpaces, &[PAGING]),
+        route("POST",   "/v1/spaces",                           Some(Admin), AddSpace,   &[]),
+        route("GET",    "/v1/openapi.json",                     None,        Describe,   &[]),
+        route("GET",    "/healthz",                             None,        Alive,      &[]),
+        route("GET",    "/readyz",                              None,        Ready,      &[]),
+    ]
+};
+
+const fn route(
+    method: &'static str,
+    pattern: &'static str,
+    needs: Option<Right>,
+    action: Action,
+    parameters: &'static [&'static [&'static str]],
+) -> Route {
+    Route { method, pattern, needs, action, parameters }
+}
+
+/// The decoded parts of a URL's path. Those that the route lacks are empty.
+#[derive(Debug, Default)]
+pub(super) struct Names {
+    pub(super) space: String,
+    pub(super) path: String,
+    pub(super) key: String,
+}
+
+impl Route {
+    pub(super) fn find(method: &Method, path: &str) -> Result<&'static Self, Problem> {
+        let fitting = || ROUTES.iter().filter(|route| route.fits(path));
+        fitting().find(|route| route.method == method).ok_or_else(|| {
+            match fitting().map(|route| route.method).collect::<Vec<_>>().join(", ") {
+                none if none.is_empty() => {
+                    let words = "/v1/openapi.json lists the routes; write a slash in a path or key as %2F";
+                    Problem::new(Kind::NoSuchRoute, words)
+                }
+                methods => {
+                    Problem::new(Kind::WrongMethod, format!("use {methods}")).with_header(ALLOW, methods)
+                }
+            }
+        })
+    }
+
+    fn fits(&self, path: &str) -> bool {
+        let mut parts = path.split('/');
+        let fits = |wanted: &str, part: &str| {
+            if wanted.starts_with('{') { !part.is_empty() } else { wanted == part }
+        };
+        self.pattern.split('/').all(|wanted| parts.next().is_some_and(|part| fits(wanted, part)))
+            && parts.next().is_none()
+    }
+
+    pub(super) fn names(&self, path: &str) -> Result<Names, Problem> {
+        let mut names = Names::default();
+        for (wanted, part) in self.pattern.split('/').zip(path.split('/')) {
+            match wanted {
+                "{space}" => names.space = decoded(part)?,
+                "{path}" => names.path = decoded(part)?,
+                "{key}" => names.key = decoded(part)?,
+                _ => {}
+            }
+        }
+        Ok(names)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use serde_json::Value;
+
+    use super::*;
+
+    #[test]
+    fn the_openapi_document_has_the_routes_and_parameters_of_the_table() {
+        let document: Value = serde_json::from_str(OPENAPI).expect("JSON");
+        let resolved = |item: &'_ Value| match item["$ref"].as_str() {
+            Some(reference) => document.pointer(&reference[1..]).expect("it is defined").clone(),
+            None => item.clone(),
+        };
+        let mut described = BTreeMap::new();
+        for (pattern, methods) in document["paths"].as_object().expect("paths") {
+            for (method, operation) in
+                methods.as_object().expect("methods").iter().filter(|(_, it)| it.is_object())
+            {
+                let parameters = operation["parameters"].as_array().into_iter().flatten().map(resolved);
+                let in_query = parameters.filter(|parameter| parameter["in"] == "query");
+                let names: BTreeSet<String> =
+                    in_query.map(|it| it["name"].as_str().expect("a name").into()).collect();
+                described.insert(
+                    (pattern.clone(), method.to_uppercase()),
+                    (operation["security"].is_null(), names),
+                );
+            }
+        }
+        let served = ROUTES.iter().map(|route| {
+            let names = route.parameters.concat().into_iter().map(str::to_owned).collect();
+            ((route.pattern.to_owned(), route.method.to_owned()), (route.needs.is_some(), names))
+        });
+        assert_eq!(described, served.collect());
+    }
+}

@@ -1,0 +1,55 @@
+//! Large requests, many connections and slow clients.
+
+use super::client::Hub;
+use crate::support::{Home, rows, wait_for};
+
+#[test]
+fn large_requests_are_refused() {
+    let Hub { client, .. } = &Hub::open();
+    let text = |length: usize| format!("\"{}\"", "x".repeat(length));
+    client.send("PUT maps/m/a", &text(250_000)).ok();
+    client.send("PUT maps/m/a", &text(270_000)).problem(422, "invalid-data", "262144 bytes");
+    client.send("PUT maps/m/a", &text(2_100_000)).problem(413, "too-large", "2 MiB");
+    let chunk = format!("100000\r\n{}\r\n", " ".repeat(1 << 20));
+    let endless =
+        client.head("PUT maps/m/a", &["Transfer-Encoding: chunked"]) + &chunk.repeat(2) + "1\r\n \r\n";
+    client.raw(&endless).and_then(|mut it| it.response()).expect("a response").problem(
+        413,
+        "too-large",
+        "2 MiB",
+    );
+    let acts: Vec<String> =
+        (0..5).map(|n| format!(r#"{{"map":"m","put":{n},"value":{}}}"#, text(250_000))).collect();
+    client.send("POST batch", &format!("[{}]", acts.join(","))).problem(413, "too-large", "split it");
+    let long = format!("X-Long: {}", "x".repeat(100_000));
+    assert_eq!(client.attempt("GET status", &[&long], "").expect("a response").status, 431);
+}
+
+#[test]
+fn a_full_gateway_says_so_and_recovers() {
+    let Hub { client, .. } = &Hub::on(Home::with_space("board"), &["--http-connections", "2"]);
+    let streams = [(); 2].map(|()| client.events("feed", &[]).expect("a stream"));
+    client.get("status").problem(503, "unavailable", "--http-connections");
+    drop(streams);
+    wait_for("a free connection", || client.get("status").status == 200);
+    let mut stranger = client.raw(&client.with("").head("GET /healthz", &[]).repeat(2)).expect("it listens");
+    assert_eq!(stranger.response().expect("a response").status, 200);
+    assert!(stranger.is_closed(), "a connection without a token gets one response");
+}
+
+/// All of them wait for the same ten seconds.
+#[test]
+fn slow_clients_are_disconnected_and_delay_no_other() {
+    let hub = Hub::open();
+    hub.home.piped("import board/m -", rows(0..200, 60_000)).fine();
+    let (client, deaf) = (&hub.client, hub.grant("deaf --space board --streams 1"));
+    let _unread = deaf.events("feed", &[]).expect("a stream");
+    let [mut silent, mut half_head, mut half_body] =
+        ["".into(), "GET /healthz HT".into(), client.head("PUT maps/m/a", &["Content-Length: 2"]) + "1"]
+            .map(|bytes: String| client.raw(&bytes).expect("it listens"));
+    client.send("PUT maps/m/b", "1").ok();
+    half_body.response().expect("a response").problem(408, "too-slow", "10 s");
+    assert!(silent.is_closed() && half_head.is_closed());
+    wait_for("the end of the unread stream", || deaf.events("feed?since=now", &[]).is_ok());
+    client.get("maps/m/a").problem(404, "no-such-key", "");
+}
