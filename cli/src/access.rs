@@ -22,11 +22,8 @@ const NAME_BYTES: usize = 64;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Right {
-    /// Read data, and follow changes.
     Read,
-    /// Also write data.
     Write,
-    /// Also create and join spaces. It needs --all-spaces.
     Admin,
 }
 

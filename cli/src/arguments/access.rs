@@ -42,7 +42,7 @@ pub(crate) struct NewAccess {
     /// Let it use every space, also later ones.
     #[arg(long, conflicts_with = "space")]
     pub(crate) all_spaces: bool,
-    /// What it may do.
+    /// What it may do. An admin also creates and joins spaces, and needs --all-spaces.
     #[arg(long, value_name = "RIGHT", default_value = "read")]
     pub(crate) may: Right,
     /// How long it is valid, such as 12h or 90d. Default: until it is removed.
