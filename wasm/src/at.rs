@@ -1,5 +1,7 @@
 //! Reads and writes one object of a space: in the open batch if there is one, otherwise in its own transaction.
 
+use std::cell::Cell;
+
 use rejoin::core::crdt::View;
 use rejoin::core::engine::{Transaction, WriteError};
 use rejoin::core::row::Object;
@@ -42,6 +44,28 @@ impl Open for Within<'_, '_, '_> {
     }
 }
 
+thread_local! {
+    static IS_IN_STEP: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Runs a function of a schema step. Its space is locked, so it may not call the database.
+pub fn in_step<T>(run: impl FnOnce() -> T) -> T {
+    IS_IN_STEP.set(true);
+    let outcome = run();
+    IS_IN_STEP.set(false);
+    outcome
+}
+
+fn outside_step() -> Result<()> {
+    if IS_IN_STEP.get() {
+        return Err(fail(
+            "BATCH",
+            "a schema step cannot use the database: compute from the fields that it gets",
+        ));
+    }
+    Ok(())
+}
+
 /// Whether a batch of a space is open.
 fn is_open(space: &Space) -> bool {
     open::with(|open| open.space() == space.id()) == Some(true)
@@ -49,6 +73,7 @@ fn is_open(space: &Space) -> bool {
 
 /// Fails if a batch of the space is open. Calls that would deadlock inside a batch check this first.
 pub fn outside(space: &Space) -> Result<()> {
+    outside_step()?;
     if is_open(space) {
         return Err(fail("BATCH", "this cannot be asked within a batch: do it before or after"));
     }
@@ -57,6 +82,7 @@ pub fn outside(space: &Space) -> Result<()> {
 
 /// Runs a function in a new transaction, which covers all its reads and writes of the space.
 pub fn batch(space: &Space, run: &mut dyn FnMut() -> Result<()>) -> Result<Written> {
+    outside_step()?;
     if is_open(space) {
         return Err(fail("BATCH", "a batch is open already: write in it"));
     }
@@ -89,6 +115,7 @@ fn commit(space: &Space, run: Run<'_>) -> Commit<()> {
 }
 
 fn write(space: &Space, object: &Object, act: Act<'_>) -> Result<Written> {
+    outside_step()?;
     if is_open(space) {
         open::with(|open| open.act(Some(object), act)).unwrap_or(Ok(())).map_err(thrown)?;
         return Ok(Written::later());
@@ -98,6 +125,7 @@ fn write(space: &Space, object: &Object, act: Act<'_>) -> Result<Written> {
 
 /// Reads the current rows, including the writes of an open batch.
 pub(crate) fn read(space: &Space, look: Look<'_>) -> Result<()> {
+    outside_step()?;
     let looked = if is_open(space) {
         open::with(|open| open.act(None, &mut |tx| look(&Shown::Open(tx)))).unwrap_or(Ok(()))
     } else {

@@ -8,8 +8,8 @@ use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::at;
 use crate::shown::Shown;
+use crate::source::{id_of, text};
 use crate::space::Space;
-use crate::table::{id_of, text};
 
 /// A position in the log of a space's changed rows.
 #[wasm_bindgen]

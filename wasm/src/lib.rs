@@ -6,8 +6,9 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`node`], [`space`] | a node without files, and its spaces |
-//! | [`counter`], [`set`], [`map`], [`register`], [`list`], [`log`] | one class for each kind of object |
-//! | [`table`], [`changes`], [`index`] | single rows and pages of rows; which rows changed; queries |
+//! | [`counter`], [`set`], [`map`], [`table`], [`register`], [`list`], [`log`] | one class for each kind of object |
+//! | [`source`], [`changes`] | single rows and pages of rows; which rows changed |
+//! | [`index`], [`selection`] | queries on a map; on a table |
 //! | [`task`] | yielding to the page during long work |
 //! | [`rows`] | document rows, for the document module |
 //! | [`members`] | closed spaces: members and roles |
@@ -35,9 +36,11 @@ pub mod part;
 pub mod presence;
 pub mod register;
 pub mod rows;
+pub mod selection;
 pub mod set;
 pub mod shelf;
 pub mod shown;
+pub mod source;
 pub mod space;
 pub mod table;
 pub mod task;

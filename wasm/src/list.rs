@@ -9,7 +9,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::at::{At, count, whole};
 use crate::error::{Result, fail};
-use crate::table::{Table, text};
+use crate::source::{RowSource, text};
 use crate::value::{from_js, to_js};
 use crate::written::Written;
 
@@ -50,8 +50,8 @@ fn neighbours(left: Option<String>, right: Option<String>) -> Result<[Option<Ite
 #[wasm_bindgen]
 impl List {
     /// Its rows.
-    pub fn table(&self) -> Table {
-        Table::of(&self.0)
+    pub fn rows(&self) -> RowSource {
+        RowSource::of(&self.0)
     }
 
     /// Inserts an item at `index`, or at the end if `index` is larger.

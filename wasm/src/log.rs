@@ -7,7 +7,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::at::{At, count, whole};
 use crate::error::Result;
-use crate::table::Table;
+use crate::source::RowSource;
 use crate::value::{from_js, set, to_js};
 use crate::written::Written;
 
@@ -26,8 +26,8 @@ fn line(entry: &LogEntry) -> JsValue {
 #[wasm_bindgen]
 impl Log {
     /// Its rows.
-    pub fn table(&self) -> Table {
-        Table::of(&self.0)
+    pub fn rows(&self) -> RowSource {
+        RowSource::of(&self.0)
     }
 
     /// Adds an entry.

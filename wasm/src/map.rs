@@ -9,7 +9,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::at::At;
 use crate::error::Result;
-use crate::table::Table;
+use crate::source::RowSource;
 use crate::value::{array, from_js, to_js};
 use crate::written::{Written, lasting};
 
@@ -20,8 +20,8 @@ pub struct LwwMap(pub(crate) At<LwwMapView>);
 #[wasm_bindgen]
 impl LwwMap {
     /// Its rows.
-    pub fn table(&self) -> Table {
-        Table::of(&self.0)
+    pub fn rows(&self) -> RowSource {
+        RowSource::of(&self.0)
     }
 
     /// Sets the value of a key. It expires after `lives` milliseconds, if given.

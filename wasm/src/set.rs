@@ -9,7 +9,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::at::At;
 use crate::error::Result;
-use crate::table::Table;
+use crate::source::RowSource;
 use crate::value::{array, from_js};
 use crate::written::{Written, lasting};
 
@@ -20,8 +20,8 @@ pub struct OrSet(pub(crate) At<OrSetView>);
 #[wasm_bindgen]
 impl OrSet {
     /// Its rows.
-    pub fn table(&self) -> Table {
-        Table::of(&self.0)
+    pub fn rows(&self) -> RowSource {
+        RowSource::of(&self.0)
     }
 
     /// Inserts an element. It expires after `lives` milliseconds, if given.

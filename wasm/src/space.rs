@@ -19,6 +19,7 @@ use crate::map::LwwMap;
 use crate::register::Register;
 use crate::rows::Rows;
 use crate::set::OrSet;
+use crate::table::Table;
 use crate::value::set;
 use crate::written::{Written, time, wanted};
 
@@ -57,6 +58,11 @@ impl Space {
     /// The map at a path.
     pub fn map(&self, path: &str) -> Result<LwwMap> {
         At::new(&self.0, path).map(LwwMap)
+    }
+
+    /// The table at a path.
+    pub fn table(&self, path: &str) -> Result<Table> {
+        Table::new(&self.0, path)
     }
 
     /// The register at a path.

@@ -1,162 +1,202 @@
-//! Reads a map, set, list or log row by row, for the copy that the page keeps of it.
-//!
-//! Ids and positions are bytes. They cross as strings with one character for each byte, which compare as the bytes do.
+//! A table of records, whose fields merge.
 
-use std::hash::{DefaultHasher, Hasher};
-use std::ops::ControlFlow;
-
-use js_sys::Array;
+use js_sys::{Array, Function, Promise};
 use rejoin::core::Value;
-use rejoin::core::crdt::{ListView, View};
-use rejoin::core::engine::WriteError;
-use rejoin::core::row::{DataError, Entry, Kind, Object, ReadRows, RowKey};
-use rejoin::core::value::{decode_element, encode_element};
-use wasm_bindgen::JsValue;
+use rejoin::core::crdt::{FieldStep, TableView};
+use rejoin::core::row::{FieldEdit, Fields};
+use send_wrapper::SendWrapper;
 use wasm_bindgen::prelude::wasm_bindgen;
+use wasm_bindgen::{JsCast, JsValue};
 
-use crate::at::{self, At, whole};
-use crate::error::{Result, thrown};
-use crate::shown::Shown;
-use crate::value::{from_js, to_js};
+use crate::at::{At, count, in_step, outside};
+use crate::error::{Result, fail, promise, thrown};
+use crate::source::RowSource;
+use crate::value::{array, from_js, to_js};
+use crate::written::Written;
 
-#[wasm_bindgen(typescript_custom_section)]
-const TYPES: &str = r#"
-/** A row. Rows sort by `order`. Equal values have equal digests. */
-export type Row = [id: string, order: string, digest: number, key: unknown, value: unknown];
-"#;
+/// The library's handle. It does all that cannot be part of a batch.
+pub(crate) type Untyped = rejoin::Table<Value, Value>;
 
-/// The last byte of the row that holds a list item's value.
-const ITEM_VALUE: u8 = 1;
-
-/// Row-by-row access to one collection.
+/// Records by keys.
 #[wasm_bindgen]
 pub struct Table {
-    space: rejoin::Space,
-    object: Object,
+    pub(crate) at: At<TableView>,
+    pub(crate) handle: Untyped,
 }
 
 impl Table {
-    /// The rows of an object.
-    pub fn of<V: View>(at: &At<V>) -> Self {
-        Self { space: at.space.clone(), object: at.view.object().clone() }
+    /// The table at a path.
+    pub fn new(space: &rejoin::Space, path: &str) -> Result<Self> {
+        Ok(Self { at: At::new(space, path)?, handle: space.table(path).keyed() })
+    }
+
+    /// Runs a call of the library that waits.
+    fn later<F>(&self, call: impl FnOnce(Untyped) -> F) -> Result<Promise>
+    where
+        F: Future<Output = rejoin::Result<JsValue>> + 'static,
+    {
+        outside(&self.at.space)?;
+        let called = call(self.handle.clone());
+        Ok(promise(async move { called.await.map_err(thrown) }))
     }
 }
 
 #[wasm_bindgen]
 impl Table {
-    /// The row with an id. Without `values`, only its id and order are filled in.
-    #[wasm_bindgen(unchecked_return_type = "Row | undefined")]
-    pub fn row(&self, id: &str, values: bool) -> Result<JsValue> {
-        let is_list = self.object.prefix().first() == Some(&Kind::LIST.0);
-        let element = [bytes(id), if is_list { vec![ITEM_VALUE] } else { Vec::new() }].concat();
-        let (Ok(key), mut found) = (self.object.row(&element), None) else { return Ok(JsValue::UNDEFINED) };
-        at::read(&self.space, &mut |rows| {
-            found = row(rows, &key, &rows.entries(&key)?, values)?;
-            Ok(())
-        })?;
-        Ok(found.into())
+    /// Reads and writes through one more schema step. `up` and `down` take and return objects of fields.
+    #[wasm_bindgen(js_name = addStep)]
+    pub fn add_step(
+        &mut self,
+        from: Vec<String>,
+        to: Vec<String>,
+        up: Function,
+        down: Function,
+    ) -> Result<()> {
+        let step = FieldStep::new(&names(&from), &names(&to), converter(up), converter(down));
+        let step = step.map_err(|error| thrown(error.into()))?;
+        self.at.view = self.at.view.with_step(step.clone());
+        self.handle = self.handle.clone().with_step(step);
+        Ok(())
     }
 
-    /// Up to `most` rows with ids from `first` on and below `end`; the last ones first if `backwards`.
-    #[wasm_bindgen(unchecked_return_type = "Row[]")]
-    pub fn page(&self, first: &str, end: &str, most: f64, backwards: bool, values: bool) -> Result<Array> {
-        let (first, end, found) = (bytes(first), bytes(end), Array::new());
-        let room = rejoin::core::limits::KEY_BYTES - self.object.prefix().len();
-        at::read(&self.space, &mut |rows| {
-            let (mut left, mut outcome) = (whole(most), Ok(()));
-            let visit = &mut |key: &RowKey, entries: &[Entry]| {
-                let (is_below, is_above) = (id_of(key) < &first[..], id_of(key) >= &end[..]);
-                if left == 0 || outcome.is_err() || if backwards { is_below } else { is_above } {
-                    return ControlFlow::Break(());
-                }
-                if !is_below && !is_above {
-                    outcome = row(rows, key, entries, values).map(|row| {
-                        left -= usize::from(row.map(|row| found.push(&row)).is_some());
-                    });
-                }
-                ControlFlow::Continue(())
-            };
-            // A bound may be longer than any key.
-            if backwards {
-                rows.scan_back(&self.object, (end.len() <= room).then_some(&end), visit)?;
+    /// Its rows.
+    pub fn rows(&self) -> RowSource {
+        RowSource::of_table(&self.at)
+    }
+
+    /// A record; undefined when there is none.
+    pub fn get(&self, key: &JsValue) -> Result<JsValue> {
+        let key = from_js(key)?;
+        let fields = self.at.read(|view, rows| view.get(rows, &key))?;
+        Ok(fields.map_or(JsValue::UNDEFINED, |fields| to_js(&Value::Map(fields))))
+    }
+
+    /// Creates or replaces a record.
+    pub fn insert(&self, key: &JsValue, record: &JsValue, force: bool) -> Result<Written> {
+        let (key, fields) = (from_js(key)?, fields_of(record)?);
+        self.at.put(force, |view, tx| view.insert(tx, &key, fields.clone()))
+    }
+
+    /// Sets and removes entries of the map at a path of a record. A missing record stays missing, unless `creates`.
+    pub fn patch(
+        &self,
+        key: &JsValue,
+        at: Vec<String>,
+        fields: &JsValue,
+        removed: Vec<String>,
+        creates: bool,
+        force: bool,
+    ) -> Result<Written> {
+        let set = fields_of(fields)?.into_iter().map(|(name, value)| (name, Some(value)));
+        let edit = |(name, value)| FieldEdit { path: at.iter().cloned().chain([name]).collect(), value };
+        let edits: Vec<FieldEdit> =
+            set.chain(removed.into_iter().map(|name| (name, None))).map(edit).collect();
+        let key = from_js(key)?;
+        self.at.put(force, |view, tx| match creates {
+            true => view.upsert(tx, &key, edits.clone()),
+            false => view.patch(tx, &key, edits.clone()).map(drop),
+        })
+    }
+
+    /// Removes a record.
+    pub fn remove(&self, key: &JsValue) -> Result<Written> {
+        let key = from_js(key)?;
+        self.at.put(false, |view, tx| view.remove(tx, &key))
+    }
+
+    /// Removes all records.
+    pub fn clear(&self) -> Result<Written> {
+        self.at.put(false, |view, tx| view.clear(tx))
+    }
+
+    /// The path of an object that belongs to a record.
+    #[wasm_bindgen(js_name = pathOf)]
+    pub fn path_of(&self, key: &JsValue, name: &str) -> Result<String> {
+        self.handle.path_of(from_js(key)?, name).map_err(thrown)
+    }
+
+    /// Builds an index, or deletes it.
+    #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
+    pub fn index(&self, fields: Vec<String>, keeps: bool) -> Result<Promise> {
+        self.later(|table| async move {
+            let fields = names(&fields);
+            if keeps {
+                table.index(&fields).await?
             } else {
-                rows.scan(&self.object, &first[..first.len().min(room)], visit)?;
+                table.drop_index(&fields).await?
             }
-            outcome
-        })?;
-        Ok(found)
+            Ok(JsValue::UNDEFINED)
+        })
     }
 
-    /// The ids that a key may have: that of its own spelling, then those of all spellings.
-    #[wasm_bindgen(unchecked_return_type = "[string, ...string[]]")]
-    pub fn ids(&self, key: &JsValue) -> Result<Array> {
-        let (key, ids) = (from_js(key)?, Array::new());
-        let spellings = key.spellings();
-        for spelling in [&key].into_iter().chain(spellings.iter().flatten()) {
-            ids.push(&text(&encode_element(spelling).map_err(|error| thrown(error.into()))?));
-        }
-        Ok(ids)
+    /// Makes a field a reference that keeps its target, or ends that rule.
+    #[wasm_bindgen(unchecked_return_type = "Promise<void>")]
+    pub fn hold(&self, field: String, target: &Table, holds: bool) -> Result<Promise> {
+        let target = target.handle.clone();
+        self.later(|table| async move {
+            if holds {
+                table.holds(&field, &target).await?
+            } else {
+                table.drop_hold(&field, &target).await?
+            }
+            Ok(JsValue::UNDEFINED)
+        })
+    }
+
+    /// The keys of the records whose field refers to a record that `target` lacks.
+    pub fn missing(&self, field: &str, target: &Table) -> Result<Array> {
+        outside(&self.at.space)?;
+        Ok(array(&self.handle.missing(field, &target.handle).map_err(thrown)?))
+    }
+
+    /// The values that several records have in a field.
+    #[wasm_bindgen(unchecked_return_type = "[value: unknown, keeper: unknown, others: unknown[]][]")]
+    pub fn duplicates(&self, field: &str) -> Result<Array> {
+        outside(&self.at.space)?;
+        let found = self.handle.duplicates(field).map_err(thrown)?;
+        Ok(found
+            .iter()
+            .map(|it| Array::of3(&to_js(&it.value), &to_js(&it.keeper), &array(&it.others)))
+            .collect())
+    }
+
+    /// Copies the entries of the map at a path.
+    #[wasm_bindgen(unchecked_return_type = "Promise<[copied: number, skipped: unknown[]]>")]
+    pub fn adopt(&self, path: &str) -> Result<Promise> {
+        let map = self.at.space.map::<Value, Value>(path);
+        self.later(|table| async move {
+            let adopted = table.adopt(&map).await?;
+            Ok(Array::of2(&count(adopted.copied), &array(&adopted.skipped)).into())
+        })
+    }
+
+    /// Stores the fields that the steps compute.
+    #[wasm_bindgen(unchecked_return_type = "Promise<number>")]
+    pub fn settle(&self) -> Result<Promise> {
+        self.later(|table| async move { table.settle().await.map(count) })
     }
 }
 
-/// The id of a row within its object. Both rows of a list item have the same id.
-pub fn id_of(key: &RowKey) -> &[u8] {
-    match key.element().split_last() {
-        Some((_, item)) if key.kind() == Kind::LIST => item,
-        _ => key.element(),
+pub(crate) fn names(owned: &[String]) -> Vec<&str> {
+    owned.iter().map(String::as_str).collect()
+}
+
+fn fields_of(record: &JsValue) -> Result<Fields> {
+    match from_js(record)? {
+        Value::Map(fields) => Ok(fields),
+        _ => Err(fail("VALUE", "a record is a plain object; keep other values in a map")),
     }
 }
 
-/// Bytes as a string.
-pub fn text(bytes: &[u8]) -> JsValue {
-    JsValue::from_str(&bytes.iter().copied().map(char::from).collect::<String>())
-}
-
-fn bytes(text: &str) -> Vec<u8> {
-    text.chars().map(|letter| u8::try_from(letter).unwrap_or(u8::MAX)).collect()
-}
-
-/// A row for JavaScript. `None` if it is removed or cannot be decoded.
-fn row(
-    rows: &Shown<'_, '_>,
-    key: &RowKey,
-    entries: &[Entry],
-    values: bool,
-) -> std::result::Result<Option<Array>, WriteError> {
-    let mut order = None;
-    let content = match key.kind() {
-        _ if entries.is_empty() => None,
-        Kind::OR_SET => decode_element(key.element()).ok().map(|element| (Value::Null, element)),
-        Kind::LWW_MAP => decode_element(key.element()).ok().zip(newest(entries)),
-        Kind::LIST => {
-            let item = ListView::item_of(key).filter(|_| key.element().last() == Some(&ITEM_VALUE));
-            let Some(item) = item else { return Ok(None) };
-            ListView::at(key.path()).map_err(DataError::from)?.locate(rows, item)?.map(|(position, value)| {
-                order = Some(text(&[&position, id_of(key)].concat()));
-                (Value::Text(item.to_string()), value)
-            })
-        }
-        _ => newest(entries).map(|value| (Value::Null, value)),
-    };
-    Ok(content.map(|(name, value)| {
-        let id = text(id_of(key));
-        let order = order.as_ref().unwrap_or(&id);
-        if values {
-            Array::of5(&id, order, &digest(&value).into(), &to_js(&name), &to_js(&value))
-        } else {
-            Array::of2(&id, order)
-        }
-    }))
-}
-
-fn newest(entries: &[Entry]) -> Option<Value> {
-    let decode = |entry: &Entry| Some((entry.rank(), Value::decode(entry.payload.value()).ok()?));
-    entries.iter().filter_map(decode).max_by_key(|(rank, _)| *rank).map(|(_, value)| value)
-}
-
-/// 53 bits of a value's hash. The page cannot rely on its old object for a comparison, because the app may have changed it.
-fn digest(value: &Value) -> f64 {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(&value.encode().unwrap_or_default());
-    (hasher.finish() >> 11) as f64
+/// What a function of the app throws becomes the cause of the step's failure.
+fn converter(function: Function) -> impl Fn(Fields) -> std::result::Result<Fields, String> + Send + Sync {
+    let function = SendWrapper::new(function);
+    move |fields| {
+        let made = in_step(|| function.call1(&JsValue::UNDEFINED, &to_js(&Value::Map(fields))))
+            .and_then(|made| fields_of(&made));
+        made.map_err(|thrown| match thrown.dyn_ref::<js_sys::Error>() {
+            Some(error) => error.message().into(),
+            None => thrown.as_string().unwrap_or_default(),
+        })
+    }
 }

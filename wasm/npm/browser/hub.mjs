@@ -37,9 +37,15 @@ export class Hub {
   }
 
   /** Runs a command, and returns its JSON output. */
-  async run(...words) {
-    const { stdout } = await promisify(execFile)(program(), ["--data", this.#folder, "--json", ...words]);
-    return JSON.parse(stdout);
+  run(...words) {
+    return this.feed(undefined, ...words);
+  }
+
+  /** The same, with a text as the command's input. */
+  async feed(input, ...words) {
+    const running = promisify(execFile)(program(), ["--data", this.#folder, "--json", ...words]);
+    if (input !== undefined) running.child.stdin.end(input);
+    return JSON.parse((await running).stdout);
   }
 
   /** Starts the hub. A restart listens on the same address. */

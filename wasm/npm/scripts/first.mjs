@@ -21,11 +21,27 @@ function show(board, schema) {
   const { tasks, tags, items } = board;
   const ranges = [{ prefix: "g" }, { from: 1, limit: 2 }, { below: "z", limit: 2, backwards: true }].map((range) => tasks.range(range));
   for (const part of [...ranges, tasks.key("größe"), tasks.key("1"), tags.element("home"), items.item(items.value[0]?.id ?? ""), board.said.count]) part.subscribe(quiet);
-  return [board.tasks.get("größe"), board.tags.has("home"), status.value, incidents.value];
+  for (const part of [board.cards.record("größe"), board.cards.count]) part.subscribe(quiet);
+  return [board.cards.get("größe"), board.tasks.get("größe"), board.tags.has("home"), status.value, incidents.value];
 }
 
 const values = () => [new Date(0), "Größe 👋", -1.5];
 const rareValues = () => [2n ** 60n, new Uint8Array(9), Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`${n}`, [n]]))];
+
+/** The second part also answers queries. */
+async function writeRecords(cards) {
+  const where = { done: false, title: { prefix: "G", not: "" }, due: { from: 1, below: 2.5, oneOf: [1, 2] } };
+  const queries = [{ where, sort: ["-due", "title"], limit: 2 }, { sort: ["title"], limit: 1 }].map((it) => cards.query(it));
+  const stops = queries.flatMap((query) => [query.changes(quiet), query.count.subscribe(quiet)]);
+  for (const key of ["größe", "gone", 1, "2"]) await cards.insert(key, { title: "Größe", done: false, due: 1, tags: { red: true } });
+  await cards.patch("größe", { done: true, due: undefined });
+  await cards.patch("größe", { blue: true, red: undefined }, { at: ["tags"] });
+  await cards.update(1, (card) => ({ ...card, due: 2 }));
+  await cards.upsert("new", { title: "A" });
+  await cards.delete("gone");
+  for (const query of queries) query.page(query.page().next);
+  for (const stop of stops) stop();
+}
 
 async function write(board) {
   for (const shown of [board.likes, board.$.status]) shown.subscribe(quiet)();
@@ -33,6 +49,7 @@ async function write(board) {
   await board.tasks.set("größe", { done: false, amount: 1.5 });
   await board.tasks.set("größe", { done: true, tags: ["a", null] });
   await board.tasks.set("soon", "over", { ttl: 60_000 });
+  await writeRecords(board.cards);
   await board.tags.add("home");
   await board.tags.delete("home");
   await board.tags.add("home");
@@ -84,7 +101,7 @@ async function live(open, schema, path, many) {
   for (let key = 0; key < 20; key += 1) {
     if (key === 10) Date.now = () => now() + 2000;
     for (const [n, board] of all.entries()) {
-      board.$.batch(() => [board.likes.add(n), board.tasks.set(`both ${key}`, n), board.title.set(`${n}`), board.tags.add(key), board.items.move(board.items.value[3].id, n), board.said.append(n)]);
+      board.$.batch(() => [board.likes.add(n), board.tasks.set(`both ${key}`, n), board.cards.upsert(`both ${key}`, { [key % 2 ? "n" : `n${n}`]: n }), board.title.set(`${n}`), board.tags.add(key), board.items.move(board.items.value[3].id, n), board.said.append(n)]);
       if (key > 10) await new Promise((resolve) => setTimeout(resolve, 2));
     }
   }
@@ -153,9 +170,9 @@ async function run({ module, page, path }) {
   const { default: init, Node } = await import("../dist/glue.js");
   // What a node does by itself waits until all of the module is there.
   if (page !== "begins" && page !== "lives") Node.prototype.wake = quiet;
-  const { counter, list, log, map, open, register, set } = await import("../dist/index.js");
+  const { counter, list, log, map, open, register, set, table } = await import("../dist/index.js");
   const ran = await init({ module_or_path: await readFile(module) });
-  const schema = { likes: counter(), tasks: map(), tags: set(), title: register(""), items: list(), said: log() };
+  const schema = { likes: counter(), tasks: map(), cards: table(), tags: set(), title: register(""), items: list(), said: log() };
   if (page === "misses") await misses();
   else if (page === "lives") {
     // So many that no table of replicas has them in one node.

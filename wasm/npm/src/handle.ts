@@ -1,11 +1,11 @@
-/** Base classes: one for all handles, and one for maps, sets, lists and logs. */
+/** Base classes: one for all handles, and one for maps, tables, sets, lists and logs. */
 import { Commit } from "./commit.js";
 import type * as raw from "./glue.js";
 import type { Keeping } from "./home.js";
 import { Source, type Readable } from "./readable.js";
 import { boundsOf, limitOf, type Range } from "./rows/range.js";
 import type { Snapshot } from "./rows/sorted.js";
-import { Table, type Changed, type Show } from "./rows/table.js";
+import { RowCache, type Changed, type Show } from "./rows/cache.js";
 import { Views } from "./rows/views.js";
 import type { Presence } from "./space.js";
 
@@ -34,6 +34,11 @@ export abstract class Handle<R, T> extends Source<T> {
     this.owner.refresh();
   }
 
+  /** Whether another handle is of the same space. */
+  protected isBeside<S, V>(other: Handle<S, V>): boolean {
+    return other.owner.keeping === this.owner.keeping;
+  }
+
   protected wrote<V>(written: raw.Written, value: V): Commit<V> {
     this.owner.touched(this.path);
     return new Commit(written, value, this.owner.keeping);
@@ -47,22 +52,22 @@ export function perSnapshot<I, T>(make: (rows: Snapshot<I>) => T): (rows: Snapsh
 }
 
 /** A handle of many rows, each of which shows as an `I`. */
-export abstract class Collection<R extends { table(): raw.Table }, I, T> extends Handle<R, T> {
-  protected readonly source: raw.Table;
-  protected readonly table: Table<I>;
+export abstract class Collection<R extends { rows(): raw.RowSource }, I, T> extends Handle<R, T> {
+  protected readonly source: raw.RowSource;
+  protected readonly cache: RowCache<I>;
   protected readonly views = new Views(() => this.refresh());
   /** Counts the rows while the app does not read their values. */
-  readonly #ids: Table<I>;
+  readonly #ids: RowCache<I>;
   /** The number of rows, to subscribe to. */
   readonly count: Readable<number>;
 
-  /** Without `show`, the value is not made from the table. @internal */
+  /** Without `show`, the value is not made from the cache. @internal */
   constructor(it: R, owner: Owner, path: string, show?: Show<I>) {
     super(it, owner, path, show !== undefined);
-    this.source = it.table();
-    this.table = new Table(this.source, show);
-    this.#ids = new Table(this.source);
-    const counted = (): Table<I> => (this.table.isInUse ? this.table : this.#ids);
+    this.source = it.rows();
+    this.cache = new RowCache(this.source, show);
+    this.#ids = new RowCache(this.source);
+    const counted = (): RowCache<I> => (this.cache.isInUse ? this.cache : this.#ids);
     this.count = this.views.open({ name: "count", read: () => counted().read().size, prepare: (isBusy) => counted().advance(isBusy) });
   }
 
@@ -73,7 +78,7 @@ export abstract class Collection<R extends { table(): raw.Table }, I, T> extends
 
   /** @internal */
   rowsChanged(ids: Changed, isOwn: boolean): void {
-    this.table.invalidate(ids, isOwn);
+    this.cache.invalidate(ids, isOwn);
     this.#ids.invalidate(ids, isOwn);
     this.views.changed(ids, isOwn);
   }
@@ -84,14 +89,14 @@ export abstract class Collection<R extends { table(): raw.Table }, I, T> extends
   }
 
   protected override prepare(isBusy: boolean): boolean {
-    return !this.table.isInUse || this.table.advance(isBusy);
+    return !this.cache.isInUse || this.cache.advance(isBusy);
   }
 
   /** Passes on a value that is about to be written. If the app took it from a row and changed it, that row is read again. */
   protected given<V>(value: V): V {
-    const id = this.table.originOf(value);
+    const id = this.cache.originOf(value);
     if (id !== undefined) {
-      this.table.invalidate([id], true);
+      this.cache.invalidate([id], true);
       this.changed();
     }
     return value;
@@ -104,8 +109,8 @@ export abstract class Collection<R extends { table(): raw.Table }, I, T> extends
       const read = (): I[] => this.source.page(bounds.first, bounds.end, limit, backwards, true).map((row) => show(row[3], row[4]));
       return this.views.open({ name, bounds, read });
     }
-    const table = new Table(this.source, show, bounds);
+    const cache = new RowCache(this.source, show, bounds);
     const items = perSnapshot((rows: Snapshot<I>) => (backwards ? [...rows.items].reverse() : rows.items));
-    return this.views.open({ name, bounds, table, read: () => items(table.read()), prepare: (isBusy) => table.advance(isBusy) });
+    return this.views.open({ name, bounds, cache, isStable: true, read: () => items(cache.read()), prepare: (isBusy) => cache.advance(isBusy) });
   }
 }

@@ -5,13 +5,12 @@ import { Collection, Handle, perSnapshot, type Owner } from "./handle.js";
 import { whole } from "./load.js";
 import { Index, type FieldPath } from "./query.js";
 import type { Readable } from "./readable.js";
-import { mapOf, type Entry } from "./rows/large-map.js";
+import { mapOf, showEntry, type Entry } from "./rows/large-map.js";
 import type { Range } from "./rows/range.js";
 import { updated } from "./update.js";
 import { copy } from "./values.js";
 
 const showElement = <T>(_key: unknown, element: unknown): T => element as T;
-const showEntry = <K, T>(key: unknown, value: unknown): Entry<K, T> => [key as K, value as T];
 
 /** A counter: the sum of what all devices have added. */
 export class Counter extends Handle<raw.Counter, number> {
@@ -82,7 +81,7 @@ export class OrSet<T> extends Collection<raw.OrSet, T, readonly T[]> {
   }
 
   protected read(): readonly T[] {
-    return this.table.read().items;
+    return this.cache.read().items;
   }
 }
 
@@ -158,7 +157,7 @@ export class LwwMap<T, K extends string | number = string> extends Collection<ra
   }
 
   protected read(): ReadonlyMap<K, T> {
-    return this.#map(this.table.read()) as ReadonlyMap<K, T>;
+    return this.#map(this.cache.read()) as ReadonlyMap<K, T>;
   }
 }
 
@@ -214,7 +213,7 @@ export class List<T> extends Collection<raw.List, Item<T>, readonly Item<T>[]> {
   /** Inserts an item at `index`, or at the end if `index` is larger. Gives the item's id. */
   insert(index: number, value: T): Commit<string> {
     this.refresh();
-    const items = this.table.read();
+    const items = this.cache.read();
     const at = clamp(index, items.size);
     const inserted = this.raw.insertBetween(this.given(value), at, items.at(at - 1)?.id, items.at(at)?.id);
     return this.wrote(inserted.written() as raw.Written, inserted.item);
@@ -240,7 +239,7 @@ export class List<T> extends Collection<raw.List, Item<T>, readonly Item<T>[]> {
   /** Moves an item to `index`, or to the end if `index` is larger. */
   move(id: string, index: number): Commit {
     this.refresh();
-    const [items, from] = [this.table.read(), this.table.indexOf(this.raw.rowId(id) ?? "") ?? Infinity];
+    const [items, from] = [this.cache.read(), this.cache.indexOf(this.raw.rowId(id) ?? "") ?? Infinity];
     const to = clamp(index, items.size - 1);
     const other = (at: number): string | undefined => items.at(at < from ? at : at + 1)?.id;
     return this.wrote(this.raw.moveBetween(id, to, other(to - 1), other(to)), undefined);
@@ -262,7 +261,7 @@ export class List<T> extends Collection<raw.List, Item<T>, readonly Item<T>[]> {
   }
 
   protected read(): readonly Item<T>[] {
-    return this.table.read().items;
+    return this.cache.read().items;
   }
 }
 

@@ -2,6 +2,7 @@ import { Counter, List, Log, LwwMap, OrSet, Register } from "./handles.js";
 import type { Owner } from "./handle.js";
 import type * as raw from "./glue.js";
 import type { Presence } from "./space.js";
+import { Table, type Step } from "./table.js";
 import type { Storable, Unstorable } from "./values.js";
 
 /** The arguments for opening a field. @internal */
@@ -11,7 +12,7 @@ export type Place = [space: raw.Space, owner: Owner, path: string];
 export interface Field<H> {
   /** Loads the modules that the field needs. @internal */
   readonly load?: () => Promise<void>;
-  /** The value before the first write. @internal */
+  /** The value of a register before the first write, or the steps of a table. @internal */
   readonly initial?: unknown;
   /** @internal */
   readonly open: (...place: [...Place, initial?: unknown]) => H;
@@ -26,6 +27,8 @@ export type Handles<S extends Schema> = { readonly [K in keyof S]: S[K] extends 
 const openCounter = (...[space, owner, path]: Place): Counter => new Counter(space.counter(path), owner, path);
 const openSet = <T>(...[space, owner, path]: Place): OrSet<T> => new OrSet(space.set(path), owner, path);
 const openMap = <T, K extends string | number>(...[space, owner, path]: Place): LwwMap<T, K> => new LwwMap(space.map(path), owner, path);
+const openTable = <T>(...[space, owner, path, steps]: [...Place, steps?: unknown]): Table<T> =>
+  new Table(space.table(path), owner, path, steps as Step<T>[] | undefined);
 const openRegister = <T>(...[space, owner, path, initial]: [...Place, initial?: unknown]): Register<T> =>
   new Register(space.register(path), owner, path, initial as T);
 const openList = <T>(...[space, owner, path]: Place): List<T> => new List(space.list(path), owner, path);
@@ -55,6 +58,19 @@ export function map<T extends Storable, _K extends string | number = string>(thi
 export function map<T extends Storable, K extends string | number = string>(): Field<LwwMap<T, K>>;
 export function map(): unknown {
   return { open: openMap };
+}
+
+/** Options of a table. */
+export interface TableOptions<T> {
+  /** Conversions from the fields that older versions of the app write, oldest first. */
+  readonly steps?: readonly Step<T>[];
+}
+
+export function table<T extends object, _K extends string | number = string>(this: IfUnstorable<T>, options?: TableOptions<T>): CannotStore<Unstorable<T>>;
+/** Declares a table of records. Concurrent edits of different fields all stay. */
+export function table<T extends object, K extends string | number = string>(options?: TableOptions<T>): Field<Table<T, K>>;
+export function table({ steps }: { readonly steps?: unknown } = {}): unknown {
+  return { open: openTable, initial: steps };
 }
 
 // Not `extends Storable`: `register("Untitled")` would then infer the literal type.

@@ -17,7 +17,7 @@ test("the README's samples run unchanged", async (t) => {
   const readme = await readFile(new URL("../README.md", import.meta.url), "utf8");
   const [page, ...blocks] = [...readme.matchAll(/```js\n([\s\S]*?)```/g)].map((found) => found[1]);
   const printed = [
-    `[ [ 'Ship today', true ] ]\n`,
+    `[ [ 't1', { done: true, title: 'Ship today' } ] ]\n`,
     `1 0\n`,
     `3 3 true\n`,
     `Hello 👋 8 { notes: 'first', tasks: [ { done: true, title: 'Ship' } ] }\n13 Good morning 👋\n`,

@@ -32,7 +32,7 @@ test("a change reads only its own rows, here and on the other device", async (t)
   await net.settle([a, b], { timeout: 120_000 });
   for (const it of [a, b]) [it.tasks, it.tags, it.steps, it.lines.count, it.tasks.count, it.tasks.range({ from: 5 })].forEach(record);
   const [before, seven, eight] = [b.tasks.value, record(b.tasks.key("7")), record(b.tasks.key(8))];
-  const [rows, pages] = ["row", "page"].map((name) => t.mock.method(raw.Table.prototype, name).mock);
+  const [rows, pages] = ["row", "page"].map((name) => t.mock.method(raw.RowSource.prototype, name).mock);
   await Promise.all([a.tasks.set(7, "new"), a.tasks.delete(0), a.tags.delete(7), a.steps.move(a.steps.value[0].id, 300), a.lines.append("last")]);
   await net.settle([a, b]);
   const after = b.tasks.value;

@@ -1,5 +1,5 @@
 // A typical app, checked with the strictest compiler settings. Its deliberate mistakes must not compile.
-import { type Board, type Commit, type Db, type RejoinError, type Schema, counter, list, log, map, open, presence, register, set } from "rejoin";
+import { type Board, type Commit, type Db, type RejoinError, type Schema, counter, list, log, map, open, presence, register, set, table } from "rejoin";
 import { codemirror } from "rejoin/codemirror";
 import { type Text, doc, loadDocuments, text } from "rejoin/doc";
 import { useStatus, useValue } from "rejoin/react";
@@ -18,6 +18,9 @@ const schema = {
   likes: counter(),
   tags: set<string>(),
   tasks: map<Task>(),
+  cards: table<Task & { tags?: Record<string, boolean> }>({
+    steps: [{ from: ["name"], to: ["title"], up: ({ name }) => ({ title: String(name) }), down: ({ title }) => ({ name: title }) }],
+  }),
   byNumber: map<{ n: bigint }, number>(),
   steps: list<string>(),
   history: log<{ who: string }>(),
@@ -35,6 +38,18 @@ export async function app(): Promise<void> {
   await added;
   await board.tasks.set("t1", { title: "Ship", done: false });
   await board.tasks.update("t1", (task) => ({ ...(task ?? { title: "" }), done: true })).confirmed(1, { timeout: 5000 });
+  await board.cards.insert("c1", { title: "Ship", done: false });
+  await board.cards.patch("c1", { done: true, due: undefined });
+  await board.cards.patch("c1", { red: true }, { at: ["tags"] });
+  await board.cards.update("c1", (card) => ({ ...card, done: !card.done }));
+  const next = board.cards.query({ where: { done: false, due: { to: new Date() }, "tags/red": true }, sort: ["due", "-title"] });
+  next.changes((changes) => changes.map((change) => (change.type === "added" ? change.record.title : next.count.value)));
+  // @ts-expect-error a required field cannot be removed
+  board.cards.patch("c1", { title: undefined });
+  // @ts-expect-error no such field
+  board.cards.query({ sort: ["-dew"] });
+  // @ts-expect-error the field has another type
+  board.cards.query({ where: { done: "yes" } });
   await board.byNumber.set(1, { n: 2n ** 60n });
   const id: string = await board.steps.push("first");
   board.steps.move(id, 0);

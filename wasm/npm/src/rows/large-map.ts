@@ -1,14 +1,16 @@
-/** The value of a map handle. */
+/** The value of a map or table handle. */
 import type * as raw from "../glue.js";
 import type { Snapshot } from "./sorted.js";
 
 export type Entry<K, T> = readonly [key: K, value: T];
 
+export const showEntry = <K, T>(key: unknown, value: unknown): Entry<K, T> => [key as K, value as T];
+
 /** Maximum rows of a map that is copied into a native `Map` at each change. Beyond that, the copy costs more than the change. */
 const COPIED = 4096;
 
-export function mapOf<K, T>(rows: Snapshot<Entry<K, T>>, table: raw.Table): ReadonlyMap<K, T> {
-  return rows.size <= COPIED ? new Map(rows.items) : Object.freeze(new LargeMap(rows, table));
+export function mapOf<K, T>(rows: Snapshot<Entry<K, T>>, source: raw.RowSource): ReadonlyMap<K, T> {
+  return rows.size <= COPIED ? new Map(rows.items) : Object.freeze(new LargeMap(rows, source));
 }
 
 /** Reads like a `Map`, and shares its rows with the values before and after it. */
@@ -22,11 +24,11 @@ class LargeMap<K, T> implements ReadonlyMap<K, T> {
   readonly size: number;
   readonly get: (key: K) => T | undefined;
 
-  constructor(rows: Snapshot<Entry<K, T>>, table: raw.Table) {
+  constructor(rows: Snapshot<Entry<K, T>>, source: raw.RowSource) {
     this.#rows = rows;
     this.size = rows.size;
     this.get = (key) => {
-      for (const id of idsOf(table, key)) {
+      for (const id of idsOf(source, key)) {
         const entry = rows.find(id);
         if (entry !== undefined && entry[0] === key) return entry[1];
       }
@@ -60,9 +62,9 @@ class LargeMap<K, T> implements ReadonlyMap<K, T> {
 }
 
 /** A value that cannot be a key has no ids. */
-function idsOf(table: raw.Table, key: unknown): readonly string[] {
+function idsOf(source: raw.RowSource, key: unknown): readonly string[] {
   try {
-    return table.ids(key);
+    return source.ids(key);
   } catch {
     return [];
   }

@@ -31,10 +31,10 @@ export const ALL: Bounds = { first: "", end: "\xff".repeat(33) };
 
 export const contains = ({ first, end }: Bounds, id: string): boolean => first <= id && id < end;
 
-export function boundsOf(table: raw.Table, { from, above, to, below, prefix, backwards, limit, ...unknown }: Range<unknown>): Bounds {
+export function boundsOf(source: raw.RowSource, { from, above, to, below, prefix, backwards, limit, ...unknown }: Range<unknown>): Bounds {
   const [wrong] = Object.keys(unknown);
   if (wrong !== undefined) throw new RejoinError("VALUE", `a range has no \`${wrong}\`: use from, above, to, below, prefix, backwards or limit`);
-  const id = (key: unknown, suffix = ""): string[] => (key === undefined ? [] : [table.ids(key)[0] + suffix]);
+  const id = (key: unknown, suffix = ""): string[] => (key === undefined ? [] : [source.ids(key)[0] + suffix]);
   return {
     first: [...id(from), ...id(above, "\0"), ...id(prefix)].sort().at(-1) ?? ALL.first,
     end: [...id(to, "\0"), ...id(below), ...id(prefix, "\xff")].sort()[0] ?? ALL.end,

@@ -2,7 +2,7 @@
 import { Source, type Readable } from "../readable.js";
 import { equal } from "../values.js";
 import { ALL, contains, type Bounds } from "./range.js";
-import type { Changed, Table } from "./table.js";
+import type { Changed, RowCache } from "./cache.js";
 
 /** What a view shows, and which rows it depends on: those with `ids`, those within `bounds`, or all. */
 export interface Plan<T> {
@@ -11,8 +11,10 @@ export interface Plan<T> {
   readonly read: () => T;
   readonly ids?: readonly string[];
   readonly bounds?: Bounds;
-  /** A table of its own. `read` then returns the same object until a row changes. */
-  readonly table?: Table<unknown>;
+  /** A cache of its own. */
+  readonly cache?: RowCache<unknown>;
+  /** `read` returns the same object until the value changes. */
+  readonly isStable?: boolean;
   /** Does a slice of the work of `read`, and returns whether none is left. */
   readonly prepare?: (isBusy: boolean) => boolean;
 }
@@ -31,12 +33,16 @@ export class Views {
 
   /** A component that asks again at each render gets the view that it subscribed to. */
   open<T>(plan: Plan<T>): Readable<T> {
-    const known = [...(this.#watched.get(plan.ids?.[0] ?? MANY) ?? [])].find((view) => equal(view.plan.name, plan.name));
-    return (known ?? new View<unknown>(this, plan)) as Readable<T>;
+    return (this.find(plan.name, plan.ids?.[0]) ?? new View<unknown>(this, plan)) as Readable<T>;
+  }
+
+  /** The view of this name that has subscribers. */
+  find(name: unknown, id = MANY): Readable<unknown> | undefined {
+    return [...(this.#watched.get(id) ?? [])].find((view) => equal(view.shows.name, name));
   }
 
   watch(view: View<unknown>, isWatched: boolean): void {
-    for (const id of view.plan.ids ?? [MANY]) {
+    for (const id of view.shows.ids ?? [MANY]) {
       const views = this.#watched.get(id) ?? new Set();
       if (isWatched) this.#watched.set(id, views.add(view));
       else if (views.delete(view) && views.size === 0) this.#watched.delete(id);
@@ -56,20 +62,20 @@ export class Views {
   }
 }
 
-class View<T> extends Source<T> {
+export class View<T> extends Source<T> {
   /** The collection's revision at the last read. Undefined while the view has subscribers and gets each change. */
   #revision: number | undefined = -1;
 
   constructor(
     private readonly views: Views,
-    readonly plan: Plan<T>,
+    readonly shows: Plan<T>,
   ) {
-    super(plan.table !== undefined);
+    super(shows.isStable);
   }
 
   rowsChanged(ids: Changed, isOwn: boolean): void {
-    this.plan.table?.invalidate(ids, isOwn);
-    if (ids?.some((id) => contains(this.plan.bounds ?? ALL, id)) ?? true) this.changed();
+    this.shows.cache?.invalidate(ids, isOwn);
+    if (ids?.some((id) => contains(this.shows.bounds ?? ALL, id)) ?? true) this.changed();
   }
 
   protected override refresh(): void {
@@ -86,10 +92,10 @@ class View<T> extends Source<T> {
   }
 
   protected override prepare(isBusy: boolean): boolean {
-    return this.plan.prepare?.(isBusy) ?? true;
+    return this.shows.prepare?.(isBusy) ?? true;
   }
 
   protected read(): T {
-    return this.plan.read();
+    return this.shows.read();
   }
 }

@@ -14,10 +14,10 @@ export type Changed = readonly string[] | undefined;
 const SLICE = 256;
 /** The same, for the task that has also applied the rows. */
 const SHORT_SLICE = 64;
-/** A table that has so many more stale rows than rows is read again instead. */
+/** A cache that has so many more stale rows than rows is read again instead. */
 const BACKLOG = 65_536;
 
-export class Table<T> {
+export class RowCache<T> {
   readonly #rows = new Map<string, Row<T>>();
   readonly #sorted = new Sorted<T>();
   readonly #stale = new Set<string>();
@@ -32,7 +32,7 @@ export class Table<T> {
 
   /** Without `show` it keeps only ids, which is enough to count. */
   constructor(
-    private readonly source: raw.Table,
+    private readonly source: raw.RowSource,
     private readonly show?: Show<T>,
     private readonly bounds: Bounds = ALL,
   ) {
