@@ -314,6 +314,11 @@ impl<'a, 'tx> Batch<'a, 'tx> {
         Ok(())
     }
 
+    /// Fails the batch, unless it has failed already. For custom writes that report errors as the other methods do.
+    pub fn fail(&mut self, error: Error) {
+        self.failed.get_or_insert(error);
+    }
+
     /// Returns the underlying transaction, for custom views. All views in [`crate::core::crdt`] can read and write it.
     pub fn rows(&mut self) -> &mut Transaction<'tx, Storage> {
         self.transaction

@@ -64,8 +64,8 @@ pub use feed::{Anew, Changed, Feed, Page, Scope, Shown, SnapshotPages, Step};
 pub use fork_conflicts::Lost;
 pub use handles::{
     Adopted, BoundedCounter, Checkpoints, Counter, Duplicate, Flag, Index, Job, Line, List, LiveMap,
-    LiveQuery, Log, Map, MultiRegister, Plan, Query, Queue, RecordPage, Register, ResultChange, RowChange,
-    RowChanges, Set, Table, TableBatch, TableQuery, Trim, Unreadable,
+    LiveQuery, Log, Map, MultiRegister, Plan, Query, Queue, RecordPage, RecordScan, Register, ResultChange,
+    RowChange, RowChanges, Set, Table, TableBatch, TableQuery, Trim, Unreadable,
 };
 #[cfg(feature = "document")]
 pub use handles::{Document, TextEdits, TextWatch};

@@ -106,11 +106,20 @@ impl<'a> Answer<'a> {
         &mut self,
         fill: impl FnOnce(&mut Rows<'_, 'a>) -> rejoin::Result<()>,
     ) -> Result<(), Failure> {
-        let mut rows = Rows { answer: self, text: String::new() };
-        block_in_place(|| fill(&mut rows))?;
-        let _ = rows.answer.part(Part::Rows(rows.text));
+        self.open_rows(|rows| Ok(fill(rows)?))?;
         let _ = self.part(Part::End);
         Ok(())
+    }
+
+    /// The same for an array within a longer value. The next part must close the array.
+    pub(crate) fn open_rows<T>(
+        &mut self,
+        fill: impl FnOnce(&mut Rows<'_, 'a>) -> Result<T, Failure>,
+    ) -> Result<T, Failure> {
+        let mut rows = Rows { answer: self, text: String::new() };
+        let outcome = block_in_place(|| fill(&mut rows))?;
+        let _ = rows.answer.part(Part::Rows(rows.text));
+        Ok(outcome)
     }
 
     pub(crate) fn progress(&mut self, now: Progress) {

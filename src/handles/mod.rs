@@ -60,7 +60,7 @@ pub use register::{MultiRegister, Register};
 pub use set::Set;
 pub(crate) use table::is_adopted;
 pub use table::{
-    Adopted, Duplicate, LiveQuery, Plan, RecordPage, ResultChange, Table, TableBatch, TableQuery,
+    Adopted, Duplicate, LiveQuery, Plan, RecordPage, RecordScan, ResultChange, Table, TableBatch, TableQuery,
 };
 #[cfg(feature = "document")]
 pub use text::{TextEdits, TextWatch};

@@ -12,6 +12,7 @@ use super::access::{Access, Http};
 use super::files::{Backup, Batch, Import, Merge, Restore};
 use super::history::{Adopt, Feed, Revoke};
 use super::objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
+use super::table::Table;
 use super::values::{bytes, time};
 use crate::observe::Format;
 
@@ -205,6 +206,9 @@ the ids of others.")]
     /// Read and change a set.
     #[command(subcommand)]
     Set(Set),
+    /// Read and write records, whose fields merge. Concurrent edits of different fields all stay.
+    #[command(subcommand)]
+    Table(Table),
     /// Read and write values by key. Values are JSON, and bare words are text.
     #[command(subcommand)]
     Map(Map),
@@ -418,6 +422,7 @@ impl Command {
                 | Set::Has { target, .. }
                 | Set::Ls { target },
             ) => Some(target),
+            Self::Table(command) => Some(command.target()),
             Self::Map(command) => Some(command.target()),
             Self::List(command) => Some(command.target()),
             Self::Log(Log::Append { target, .. } | Log::Ls { target, .. } | Log::Trim { target, .. }) => {

@@ -83,6 +83,34 @@ set has board/tags red
 set has board/tags 7
 set ls board/tags
 set ls board/tags --json
+table insert board/tasks t1 title=Ship done=false
+table insert board/tasks t2 '{"title":"Paint","due":20}'
+table get board/tasks t1
+table get board/tasks t1 --json
+table patch board/tasks t1 done=true
+table patch board/tasks t1 tags/red=true --unset due
+table patch board/tasks t1 zip=8001 --text  # the text "8001", not a number
+table upsert board/people ada city=Bern
+table upsert board/people ada '{"city":"Bern"}' --confirm 1
+table rm board/tasks t1
+table rm board/tasks t1 --confirm 1
+table ls board/tasks
+table ls board/tasks --json
+table query board/tasks --where owner=ada --where 'due<=20' --sort due,-priority
+table query board/tasks --where title^=Sh --limit 50
+table query board/tasks --where done=false --count
+table index board/tasks owner,due,-priority
+table index board/tasks owner,due,-priority --drop
+table holds board/tasks owner board/people
+table holds board/tasks                     # lists the rules
+table missing board/tasks owner board/people
+table missing board/tasks owner board/people --json
+table duplicates board/people email
+table duplicates board/people email --json
+table adopt board/tasks                     # the map at the same path
+table adopt board/tasks --from board/todo
+table recover board/tasks t1
+table recover board/tasks t1 --confirm 1
 map put board/tasks t1 '{"title":"Ship"}'
 map put board/codes ada 4711 --ttl 300      # expires after five minutes
 map get board/tasks t1

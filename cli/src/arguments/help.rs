@@ -10,12 +10,15 @@ use super::global::Arguments;
 
 /// The commands on the first screen, in the order in which a new user needs them.
 const COMMON: [&str; 10] =
-    ["new", "map", "ls", "ticket", "join", "serve", "sync", "status", "backup", "doctor"];
+    ["new", "table", "ls", "ticket", "join", "serve", "sync", "status", "backup", "doctor"];
 
 /// Every command, by task.
 const TASKS: [(&str, &[&str]); 9] = [
     ("Create and share", &["new", "ticket", "join", "serve", "sync"]),
-    ("Read and write", &["map", "counter", "bounded", "set", "register", "list", "log", "queue", "doc"]),
+    (
+        "Read and write",
+        &["table", "map", "counter", "bounded", "set", "register", "list", "log", "queue", "doc"],
+    ),
     ("Inspect", &["status", "peers", "here", "services", "spaces", "ls", "explain", "diff", "doctor"]),
     ("Many rows at once", &["import", "export", "batch", "query", "merge"]),
     ("Follow and undo changes", &["watch", "feed", "undo", "redo", "token", "forget-once"]),
@@ -66,7 +69,7 @@ A space is a set of data that devices share. SPACE/PATH names an object in it.
 {common}
 {heading}Examples:{heading:#}
   rejoin new board
-  rejoin map put board/tasks t1 'Buy milk'
+  rejoin table insert board/tasks t1 title='Buy milk'
 
 `rejoin COMMAND --help` explains one command, with examples.
 `rejoin commands` lists all commands, the global options and the exit codes."

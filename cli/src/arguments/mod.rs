@@ -9,6 +9,7 @@ mod global;
 pub(crate) mod help;
 mod history;
 mod objects;
+pub(crate) mod table;
 mod values;
 
 pub(crate) use access::{Access, Http, NewAccess};

@@ -1,5 +1,6 @@
 //! One transaction, given as JSON lines.
 
+use rejoin::core::row::{FieldEdit, Fields};
 use rejoin::{Batch, Node, Space, Value};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -7,6 +8,7 @@ use serde_json::{Value as Json, json};
 use super::bounded::Whole;
 use super::confirm::settle;
 use super::resolve;
+use super::table::{Change, edits_at, path_of};
 use crate::answer::Answer;
 use crate::arguments::{self, Receipt};
 use crate::failure::Failure;
@@ -27,6 +29,37 @@ pub(crate) enum Act {
     Set { register: String, put: Value },
     Push { list: String, push: Value },
     Append { log: String, append: Value },
+    Create { table: String, insert: Value, record: Record },
+    Patch { table: String, patch: Value, at: Option<Field>, record: Record },
+    Unset { table: String, patch: Value, unset: Field },
+    Upsert { table: String, upsert: Value, record: Record },
+    Discard { table: String, rm: Value },
+}
+
+/// A JSON object.
+#[derive(Deserialize)]
+#[serde(try_from = "Value")]
+pub(crate) struct Record(Fields);
+
+impl TryFrom<Value> for Record {
+    type Error = &'static str;
+
+    fn try_from(value: Value) -> Result<Self, Self::Error> {
+        if let Value::Map(fields) = value { Ok(Self(fields)) } else { Err("not an object") }
+    }
+}
+
+/// Names joined by `/`.
+#[derive(Default, Deserialize)]
+#[serde(try_from = "String")]
+pub(crate) struct Field(Vec<String>);
+
+impl TryFrom<String> for Field {
+    type Error = &'static str;
+
+    fn try_from(field: String) -> Result<Self, Self::Error> {
+        path_of(&field).map(Self).ok_or("an empty name")
+    }
 }
 
 impl Act {
@@ -41,6 +74,11 @@ impl Act {
             Self::Set { register, .. } => register,
             Self::Push { list, .. } => list,
             Self::Append { log, .. } => log,
+            Self::Create { table, .. }
+            | Self::Patch { table, .. }
+            | Self::Unset { table, .. }
+            | Self::Upsert { table, .. }
+            | Self::Discard { table, .. } => table,
         }
     }
 
@@ -59,12 +97,23 @@ impl Act {
             Self::Set { register, put } => batch.set(&space.register::<Value>(&register), put),
             Self::Push { list, push } => batch.push(&space.list::<Value>(&list), push),
             Self::Append { log, append } => batch.append(&space.log::<Value>(&log), append),
+            Self::Create { table, insert, record } => Change::Insert(record.0).apply(batch, &table, &insert),
+            Self::Patch { table, patch, at, record } => {
+                Change::Patch(edits_at(&at.unwrap_or_default().0, record.0)).apply(batch, &table, &patch);
+            }
+            Self::Unset { table, patch, unset } => {
+                Change::Patch(vec![FieldEdit { path: unset.0, value: None }]).apply(batch, &table, &patch);
+            }
+            Self::Upsert { table, upsert, record } => {
+                Change::Upsert(edits_at(&[], record.0)).apply(batch, &table, &upsert);
+            }
+            Self::Discard { table, rm } => Change::Remove.apply(batch, &table, &rm),
         }
     }
 }
 
 /// The valid field combinations for each kind of object. They must match [`Act`].
-const FORMS: [(&str, &[&[&str]]); 7] = [
+const FORMS: [(&str, &[&[&str]]); 8] = [
     ("map", &[&["put", "value"], &["rm"]]),
     ("set", &[&["add"], &["rm"]]),
     ("counter", &[&["add"]]),
@@ -72,6 +121,17 @@ const FORMS: [(&str, &[&[&str]]); 7] = [
     ("register", &[&["put"]]),
     ("list", &[&["push"]]),
     ("log", &[&["append"]]),
+    (
+        "table",
+        &[
+            &["insert", "record"],
+            &["patch", "record"],
+            &["patch", "at", "record"],
+            &["patch", "unset"],
+            &["upsert", "record"],
+            &["rm"],
+        ],
+    ),
 ];
 
 /// Explains why a line is not an [`Act`], and names the wrong field. The error of an untagged enum does not.
@@ -105,6 +165,9 @@ fn what_is_wrong(line: &Json) -> String {
     }
     if let Some(error) = fields.values().find_map(|field| Value::deserialize(field).err()) {
         return error.to_string();
+    }
+    if object == "table" {
+        return "`record` must be a JSON object, and `at` or `unset` a field such as \"tags\" or \"tags/red\"".into();
     }
     if object == "bounded" {
         return "the amount of a bounded counter must be a whole number of at least 0, and `to` a full id"

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rejoin::core::crdt::{Keys, LwwMapView, OrSetView};
-use rejoin::core::row::ReadRows;
+use rejoin::core::row::{Object, ReadRows};
 use rejoin::core::value::encode_element;
 use rejoin::{Batch, Change, Commit, Error, Node, Space, Value};
 use serde::{Deserialize, Serialize};
@@ -145,14 +145,19 @@ pub(super) async fn map(
     Ok(())
 }
 
-/// Resolves an argument to a map key. It is text, unless the map only has another key that prints the same, such as
-/// `17` or `[1,2]`.
+/// Resolves an argument to a key of the map at a path.
 pub(crate) fn named(space: &Space, path: &str, word: &str) -> Result<Value, Error> {
-    let (map, text) = (LwwMapView::at(path)?, Value::from(word));
+    key_in(space, LwwMapView::at(path)?.object(), word)
+}
+
+/// Resolves an argument to a key of a map or a table. It is text, unless the object only has another key that prints
+/// the same, such as `17` or `[1,2]`.
+pub(crate) fn key_in(space: &Space, object: &Object, word: &str) -> Result<Value, Error> {
+    let text = Value::from(word);
     let parsed = value(word).ok();
     let numbers = parsed.as_ref().and_then(Value::spellings).into_iter().flatten().take(2);
     for key in [text.clone()].into_iter().chain(parsed).chain(numbers) {
-        let row = map.object().row(&encode_element(&key)?)?;
+        let row = object.row(&encode_element(&key)?)?;
         if !space.read(|rows| rows.entries(&row))?.is_empty() {
             return Ok(key);
         }

@@ -23,8 +23,10 @@ mod resolve;
 mod revoke;
 mod sequences;
 mod spaces;
+mod spool;
 mod status;
 mod sync;
+mod table;
 #[cfg(test)]
 mod tests;
 mod undo;
@@ -208,6 +210,7 @@ async fn with_data(
         Command::Counter(command) => data::counter(node, command, receipt, answer).await,
         Command::Bounded(command) => bounded::bounded(node, command, receipt, answer).await,
         Command::Set(command) => data::set(node, command, receipt, answer).await,
+        Command::Table(command) => table::table(node, (command, request), receipt, answer).await,
         Command::Map(command) => data::map(node, command, receipt, answer).await,
         Command::List(command) => sequences::list(node, command, receipt, answer).await,
         Command::Log(command) => sequences::log(node, command, receipt, answer).await,

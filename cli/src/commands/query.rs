@@ -78,7 +78,7 @@ fn check_count(asked: &Query) -> Result<(), Failure> {
     )))
 }
 
-fn usage(error: Error) -> Failure {
+pub(super) fn usage(error: Error) -> Failure {
     match error {
         Error::Query(words) => Failure::usage(words),
         other => other.into(),

@@ -5,7 +5,8 @@ use serde_json::Value;
 
 use super::look::{Look, Tone};
 use super::values::{data, items, lines, member, plain, when};
-use super::{code, explain, status, table};
+use super::{code, explain, records, status, table};
+use crate::arguments::table::Table;
 use crate::arguments::{Access, Bounded, Command, Counter, Doc, List, Log, Map, Queue, Register, Set};
 use crate::phrases::count;
 
@@ -23,6 +24,10 @@ pub(crate) enum Render {
     Table(&'static [&'static str]),
     /// One line per element.
     List,
+    /// The records of a table.
+    Records,
+    /// How a query finds its records.
+    Plan,
     Status,
     /// Why a value won, and which peers lack it.
     Explained,
@@ -91,6 +96,7 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
         Command::Redo { .. } => Render::Undone("redone"),
         Command::Status => Render::Status,
         Command::Doctor => Render::Doctor,
+        Command::Table(command) => of_table(command),
         Command::Query(_) => Render::Table(&["key", "value"]),
         Command::Feed { .. } => Render::Feed,
         Command::Export { .. } | Command::Sync { .. } => Render::Pretty,
@@ -128,6 +134,20 @@ const fn of_object(command: &Command) -> Render {
     }
 }
 
+const fn of_table(command: &Table) -> Render {
+    match command {
+        Table::Query(asked) if asked.count => Render::Field("count"),
+        Table::Query(asked) if asked.plan => Render::Plan,
+        Table::Ls { .. } | Table::Query(_) => Render::Records,
+        Table::Rm(_) => Render::Field("key"),
+        Table::Index { .. } | Table::Missing { .. } => Render::List,
+        Table::Holds { .. } => Render::Table(&["field", "holds"]),
+        Table::Duplicates { .. } => Render::Table(&["value", "keeper", "others"]),
+        Table::Adopt { .. } => Render::Field("copied"),
+        _ => Render::Field("record"),
+    }
+}
+
 impl Render {
     pub(super) fn text(self, value: &Value, look: Look) -> String {
         // What --token adds to the answer of any command.
@@ -136,6 +156,8 @@ impl Render {
             Self::Field(_)
             | Self::List
             | Self::Table(_)
+            | Self::Records
+            | Self::Plan
             | Self::Undone(_)
             | Self::Explained
             | Self::Imported
@@ -158,6 +180,8 @@ impl Render {
                 let cells: Vec<String> = fields.iter().map(|field| cell(item, field)).collect();
                 cells.join("\t").trim_end().to_owned()
             }),
+            Self::Records => records::records(value, look),
+            Self::Plan => look.visible(records::plan(value)),
             Self::Status => status::status(value, look),
             Self::Explained => explain::explained(items(value), look),
             Self::Diff => explain::diff(items(value), look),

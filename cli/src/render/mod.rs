@@ -6,6 +6,7 @@ mod layout;
 mod look;
 mod printer;
 mod progress;
+mod records;
 mod status;
 mod table;
 mod values;

@@ -140,6 +140,27 @@ const SCRIPT: &[(&str, &[&str], Option<&str>)] = &[
     ("merge-of", &["counter", "add", "other/likes", "3"], None),
     ("merge", &["merge", "other", "ours"], None),
     ("purge", &["purge", "other"], None),
+    ("table-insert", &["table", "insert", "other/tasks", "t1", "title=Ship", "owner=ada", "due=7"], None),
+    ("table-upsert", &["table", "upsert", "other/tasks", "t2", r#"{"title":"Ship","owner":"bo"}"#], None),
+    ("table-patch", &["table", "patch", "other/tasks", "t1", "tags/red=true", "--unset", "due"], None),
+    ("table-get", &["table", "get", "other/tasks", "t1"], None),
+    ("table-ls", &["table", "ls", "other/tasks"], None),
+    (
+        "table-query",
+        &["table", "query", "other/tasks", "--where", "title^=S", "--sort", "-owner", "--limit", "1"],
+        None,
+    ),
+    ("table-query-last", &["table", "query", "other/tasks", "--where", "owner=ada"], None),
+    ("table-query-count", &["table", "query", "other/tasks", "--count"], None),
+    ("table-index", &["table", "index", "other/tasks", "owner,-title"], None),
+    ("table-query-plan", &["table", "query", "other/tasks", "--where", "owner=ada", "--plan"], None),
+    ("table-index-drop", &["table", "index", "other/tasks", "owner,-title", "--drop"], None),
+    ("table-duplicates", &["table", "duplicates", "other/tasks", "title"], None),
+    ("table-adopt-of", &["map", "put", "other/people", "ada", r#"{"city":"Bern"}"#], None),
+    ("table-adopt", &["table", "adopt", "other/people"], None),
+    ("table-missing", &["table", "missing", "other/tasks", "owner", "other/people"], None),
+    ("table-rm", &["table", "rm", "other/tasks", "t2"], None),
+    ("table-holds", &["table", "holds", "other/tasks", "owner", "other/people"], None),
 ];
 
 /// The fixtures that need a second node. `lost` is checked by the test of a fork.

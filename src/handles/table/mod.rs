@@ -7,6 +7,7 @@ mod live;
 mod plan;
 mod query;
 mod relations;
+mod scan;
 mod steps;
 
 use std::marker::PhantomData;
@@ -26,6 +27,7 @@ pub use live::{LiveQuery, ResultChange};
 pub use plan::Plan;
 pub use query::{RecordPage, TableQuery};
 pub use relations::Duplicate;
+pub use scan::RecordScan;
 
 use super::fields::{self, StoredValues};
 use super::{At, Unreadable, key_of, whole};

@@ -79,7 +79,13 @@ impl Access<'_> {
     }
 
     /// Visits the rows from those on that may follow a place.
-    fn visit(&self, rows: &Rows<'_>, view: &TableView, after: &[u8], visit: VisitRows<'_>) -> Result<()> {
+    pub(super) fn visit(
+        &self,
+        rows: &Rows<'_>,
+        view: &TableView,
+        after: &[u8],
+        visit: VisitRows<'_>,
+    ) -> Result<()> {
         let Some(index) = self.index else {
             // A cursor comes from outside, and may be longer than any key.
             let room = KEY_BYTES - view.object().prefix().len();

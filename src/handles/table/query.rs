@@ -194,7 +194,11 @@ impl<T, K> TableQuery<T, K> {
         Ok([a, b, c, d])
     }
 
-    fn place_of(&self, cursor: &str) -> Result<Vec<u8>> {
+    pub(super) fn cursor_at(&self, place: &[u8]) -> Result<String> {
+        Ok(BASE64URL_NOPAD.encode(&[&self.order_tag()?, place].concat()))
+    }
+
+    pub(super) fn place_of(&self, cursor: &str) -> Result<Vec<u8>> {
         let (bytes, tag) = (BASE64URL_NOPAD.decode(cursor.as_bytes()).unwrap_or_default(), self.order_tag()?);
         bytes.strip_prefix(&tag).map(<[u8]>::to_vec).ok_or_else(|| {
             Error::Query("the cursor is not from this table and this order; pass the `next` of a page unchanged, or start without a cursor".into())
@@ -263,7 +267,7 @@ impl<T: DeserializeOwned + 'static, K: DeserializeOwned + 'static> TableQuery<T,
         let has_more = found.len() > self.limit;
         found.truncate(self.limit);
         let last = found.last().map(|(place, _)| place).or(after.as_ref()).map_or(&[][..], |place| place);
-        let next = has_more.then_some(BASE64URL_NOPAD.encode(&[&self.order_tag()?, last].concat()));
+        let next = has_more.then_some(self.cursor_at(last)?);
         Ok(RecordPage { records: found.into_iter().map(|(_, record)| record).collect(), next })
     }
 

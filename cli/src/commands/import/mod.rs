@@ -4,7 +4,6 @@ mod detect;
 mod document;
 mod read;
 mod row;
-mod spool;
 mod write;
 
 use std::fs::File;
@@ -17,13 +16,13 @@ use tokio::task::block_in_place;
 
 use super::confirm::confirm_all;
 use super::resolve;
+use super::spool::{Record, Spool};
 use crate::answer::{Answer, Progress, Unit};
 use crate::arguments::{Import, Receipt};
 use crate::failure::Failure;
 use crate::input::{Mistake, encoding};
 use read::Reading;
 use row::Row;
-use spool::{Record, Spool};
 use write::Writer;
 
 /// Rows and bytes of one transaction: well below what a transaction may hold.

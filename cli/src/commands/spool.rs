@@ -1,4 +1,4 @@
-//! Sorts the rows of an import in a temporary file, so that repeated keys are found in constant memory.
+//! Sorts rows in a temporary file, in constant memory: those of an import, to find repeated keys, and the results of a query.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
