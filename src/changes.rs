@@ -12,6 +12,7 @@ use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::Result;
+use crate::relayed::is_hidden;
 
 /// One change.
 #[derive(Clone, Debug, PartialEq)]
@@ -63,7 +64,8 @@ impl Changes {
             }
             match self.news.recv().await {
                 Ok(News::Changed { rows, more }) => {
-                    let changes = rows.iter().map(|row| describe(&self.replica, row));
+                    let changes =
+                        rows.iter().filter(|row| !is_hidden(row)).map(|row| describe(&self.replica, row));
                     self.waiting.extend(report(changes, more)?);
                 }
                 Ok(News::Closed) => return None,

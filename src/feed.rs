@@ -43,8 +43,9 @@ pub enum Scope {
 impl Scope {
     fn covers(&self, row: &RowKey) -> bool {
         match self {
-            Self::Space => true,
             Self::Object(kind, path) => row.kind() == *kind && row.path() == path,
+            _ if crate::relayed::is_hidden(row) => false,
+            Self::Space => true,
             Self::Under(prefix) => row.path().starts_with(prefix.as_str()),
         }
     }

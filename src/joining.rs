@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use rejoin_core::store::StoreError;
 use rejoin_net::host::{Instant, timeout};
+#[cfg(not(target_family = "wasm"))]
+use rejoin_net::network::address::{peer_of, relay_of};
 use rejoin_net::replica::{News, Replica};
 
 use crate::place::{Facts, fact};
@@ -49,8 +51,14 @@ impl Space {
         let Some(network) = &self.0.network else { return Ok("this node is offline".into()) };
         let (addresses, kept) = (self.known_peers()?, network.kept().borrow().clone());
         let mut failed = kept.iter().filter(|kept| addresses.contains(&kept.address));
-        let parted =
-            self.summary()?.peers.into_iter().filter(|peer| peer.online).find_map(|peer| peer.parted);
+        let mut online = self.summary()?.peers;
+        online.retain(|peer| peer.online);
+        // The relay of a ticket need not hold the space.
+        #[cfg(not(target_family = "wasm"))]
+        online.retain(|peer| {
+            !addresses.iter().any(|at| relay_of(at).as_ref().and_then(peer_of) == Some(peer.peer))
+        });
+        let parted = online.into_iter().find_map(|peer| peer.parted);
         let failed = failed.find_map(|kept| Some(format!("{}: {}", kept.address, kept.error.as_ref()?)));
         Ok(parted.or(failed).unwrap_or_else(|| match addresses.is_empty() {
             true => {

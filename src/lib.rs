@@ -31,6 +31,7 @@ mod presence;
 mod projection;
 mod quorum;
 mod receipts;
+mod relayed;
 mod single_flight;
 mod snapshot;
 mod space;
@@ -45,6 +46,7 @@ mod workflow;
 /// Runs the Rust examples of pages under docs/ as doctests.
 #[cfg(doctest)]
 #[doc = include_str!("../docs/embedding.md")]
+#[doc = include_str!("../docs/reach.md")]
 #[doc = include_str!("../docs/services.md")]
 #[doc = include_str!("../docs/testing.md")]
 #[doc = include_str!("../docs/tutorial.md")]

@@ -83,7 +83,7 @@ impl Snapshot {
 
     /// Returns the path and kind of each object, sorted by path. Reads one row per object.
     pub fn objects(&self) -> Result<Vec<(String, Kind)>> {
-        let rows = self.0.first_rows()?.into_iter();
+        let rows = self.0.first_rows()?.into_iter().filter(|row| !crate::relayed::is_hidden(row));
         let mut objects: Vec<_> = rows.map(|row| (row.path().to_owned(), row.kind())).collect();
         objects.sort();
         Ok(objects)

@@ -11,13 +11,16 @@ use rejoin_core::store::StoreError;
 use rejoin_core::{Dot, ReplicaId, SpaceId, VersionVector, codec};
 use rejoin_net::Multiaddr;
 use rejoin_net::network::Network;
+use rejoin_net::network::address::is_relayed;
 use rejoin_net::replica::{News, Replica, Storage};
 
 use crate::announcement::Announcement;
 use crate::place::{Facts, fact};
 use crate::single_flight::SingleFlight;
 use crate::tasks::blocking;
-use crate::{Changes, Error, Grant, Incident, Quarantined, Result, Status, Summary, Ticket, Watch, What};
+use crate::{
+    Changes, Error, Grant, Incident, Quarantined, Result, Status, Summary, Ticket, Watch, What, relayed,
+};
 
 pub use rejoin_net::replica::PeerStatus as Peer;
 
@@ -158,6 +161,7 @@ impl Space {
     pub fn objects(&self) -> Result<Vec<ObjectInfo>> {
         let mut found: Vec<ObjectInfo> = Vec::new();
         self.0.replica.visit_rows(&mut |key, _| match found.last_mut() {
+            _ if relayed::is_hidden(key) => {}
             // Rows come in key order, so those of one object follow each other.
             Some(last) if last.kind == key.kind() && last.path == key.path() => last.rows += 1,
             _ => found.push(ObjectInfo { kind: key.kind(), path: key.path().to_owned(), rows: 1 }),
@@ -373,7 +377,8 @@ pub(crate) fn elsewhere(facts: &Facts) -> Result<VersionVector> {
 
 /// Returns this node's addresses: non-loopback ones first, and one of each transport before a second of any.
 ///
-/// A ticket has room for only a few. A page can dial only WebSocket, and a network may block some transports.
+/// A ticket has room for only a few. A page can dial only WebSocket, and a network may block some transports. A native node
+/// puts two relayed addresses first, one for devices and one for pages, because only they work from other networks.
 fn listening(network: &Network) -> Vec<Multiaddr> {
     let kind =
         |text: &str| ["/ws", "/tcp/", "/quic"].iter().position(|part| text.contains(part)).unwrap_or(3);
@@ -386,9 +391,13 @@ fn listening(network: &Network) -> Vec<Multiaddr> {
         .map(|address| {
             let text = address.to_string();
             let local = ["/ip4/127.", "/ip6/::1/"].iter().any(|start| text.starts_with(start));
-            let before: &mut usize = seen.entry((local, kind(&text))).or_default();
+            let kind = match kind(&text) {
+                kind if cfg!(not(target_family = "wasm")) && is_relayed(&address) => usize::from(kind == 0),
+                kind => kind + 2,
+            };
+            let before: &mut usize = seen.entry((local, kind)).or_default();
             *before += 1;
-            ((local, *before, kind(&text)), address)
+            ((local, *before, kind), address)
         })
         .collect();
     addresses.sort_by_key(|(order, _)| *order);

@@ -35,7 +35,8 @@ async fn on_own_node(data: &Path, request: &Request, show: &mut Show<'_>) -> Res
     // These commands report their own traffic, so no other sync may run beside them.
     let alone = matches!(request.arguments.command, Command::Sync { .. } | Command::Leave { .. });
     // No quarantine: only a running node can fetch the data again.
-    let mut builder = Node::builder(data).mdns(false).listen([]).known_peers(!alone).quarantine(false);
+    let mut builder =
+        Node::builder(data).mdns(false).listen([]).through(false).known_peers(!alone).quarantine(false);
     if !request.arguments.command.needs_network() {
         builder = builder.offline(true);
     }

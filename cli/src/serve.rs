@@ -6,6 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rejoin::core::engine::Event;
+use rejoin::net::network::address::is_relayed;
 use rejoin::net::network::{Capacity, Network};
 use rejoin::net::swarm::Certificate;
 use rejoin::{Builder, Incident, Multiaddr, Node, Quarantined, Space, What};
@@ -119,6 +120,10 @@ fn builder(data: &Path, options: &Serve) -> Result<Builder, Failure> {
     for address in announce {
         builder = builder.announce(address.clone());
     }
+    builder = options.through.iter().cloned().fold(builder, Builder::through_relay);
+    if options.no_through {
+        builder = builder.through(false);
+    }
     for address in peer {
         builder = builder.peer(address.clone());
     }
@@ -190,7 +195,8 @@ fn in_words(event: &Value) -> String {
             let who = if event["page"] == true { "Browsers" } else { "Devices" };
             let is_near = ["/ip4/127.", "/ip6/::1/"].iter().any(|near| text("addr").starts_with(near));
             let place = if is_near { " on this machine" } else { "" };
-            format!("{who}{place} reach it at {}", text("addr"))
+            let way = if text("addr").contains("/p2p-circuit") { " through a relay" } else { "" };
+            format!("{who}{place} reach it{way} at {}", text("addr"))
         }
         "metrics" => format!("Its metrics are at {}", text("addr")),
         "http" => format!("HTTP clients with a token from `rejoin access add` reach it at {}", text("addr")),
@@ -309,7 +315,11 @@ async fn announce(node: &Node, listens: &Notify, reader: Reader, mut urls: Vec<V
     loop {
         let now = listening.borrow_and_update().clone();
         for address in now.iter().filter(|address| !told.contains(address)) {
-            let address = format!("{address}/p2p/{}", node.id());
+            let address = if is_relayed(address) {
+                address.to_string()
+            } else {
+                format!("{address}/p2p/{}", node.id())
+            };
             let page = address.contains("/ws/") || address.contains("/webrtc-direct/");
             reader.tell(&json!({ "event": "listening", "addr": address, "page": page }));
             listens.notify_one();

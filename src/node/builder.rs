@@ -35,6 +35,8 @@ pub struct Builder {
     pub(super) accept_key: bool,
     #[cfg(not(target_family = "wasm"))]
     pub(super) on_demand: bool,
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) through: Option<bool>,
     pub(super) carried: Option<Network>,
     pub(super) shelf: Option<HostStorage>,
     pub(super) offline: bool,
@@ -148,7 +150,7 @@ impl Builder {
         self
     }
 
-    /// Sets whether to relay connections to peers that cannot be dialled, such as web pages.
+    /// Sets whether to relay connections to peers that cannot be dialled, such as web pages and devices behind routers.
     ///
     /// The node relays for any space, including those that it does not hold. Use it on a reachable hub.
     #[must_use]
@@ -329,6 +331,8 @@ impl Builder {
             opening: Mutex::default(),
             #[cfg(not(target_family = "wasm"))]
             unopened: Mutex::default(),
+            #[cfg(not(target_family = "wasm"))]
+            reach: Default::default(),
         };
         let node = Node(Arc::new(inner));
         for space in kept {
@@ -339,6 +343,8 @@ impl Builder {
         }
         #[cfg(not(target_family = "wasm"))]
         node.add_files(files);
+        #[cfg(not(target_family = "wasm"))]
+        node.begin_reach();
         Ok(node)
     }
 
@@ -353,6 +359,8 @@ impl Builder {
             if directory.is_some() {
                 settings.listen = ports::usual(&settings.listen, &keys.peer());
             }
+            #[cfg(not(target_family = "wasm"))]
+            let settings = Settings { through_public: self.uses_public_relays(), ..settings };
             #[cfg(all(feature = "webrtc", not(target_family = "wasm")))]
             let settings = Settings { webrtc: directory.map(Directory::webrtc), ..settings };
             let _ = directory;

@@ -19,6 +19,8 @@ mod purge;
 #[cfg(not(target_family = "wasm"))]
 mod quarantine;
 #[cfg(not(target_family = "wasm"))]
+mod reach;
+#[cfg(not(target_family = "wasm"))]
 mod salvage;
 
 #[cfg(not(target_family = "wasm"))]
@@ -79,6 +81,9 @@ struct Inner {
     /// Spaces that are opened [on demand](Builder::on_demand), with their names.
     #[cfg(not(target_family = "wasm"))]
     unopened: Mutex<Vec<(SpaceId, String)>>,
+    /// Publishes and dials relayed addresses.
+    #[cfg(not(target_family = "wasm"))]
+    reach: std::sync::OnceLock<rejoin_net::host::Task>,
 }
 
 /// This device: its key, its spaces and its connections. Cheap to clone; all clones are the same node.
@@ -135,6 +140,8 @@ impl Node {
             accept_key: false,
             #[cfg(not(target_family = "wasm"))]
             on_demand: false,
+            #[cfg(not(target_family = "wasm"))]
+            through: None,
             carried: None,
             shelf: None,
             offline: false,
@@ -298,7 +305,17 @@ impl Node {
         }
         let network = self.0.network.as_ref().ok_or(Error::Offline)?;
         let peer = network.dial(address.clone()).await?;
-        let mut syncing = pin!(space.replica().sync_with(peer, SYNC_TIME));
+        let mut syncing = pin!(async {
+            let was_relayed = cfg!(not(target_family = "wasm")) && network.is_relayed(&peer) == Some(true);
+            let mut retries = usize::from(was_relayed);
+            loop {
+                match space.replica().sync_with(peer, SYNC_TIME).await {
+                    // The relayed connection closes as soon as there is a direct one.
+                    Err(_) if retries > 0 && network.is_relayed(&peer) == Some(false) => retries -= 1,
+                    outcome => break outcome,
+                }
+            }
+        });
         let outcome = loop {
             let before = space.carried();
             if let Ok(outcome) = timeout(STALL, &mut syncing).await {

@@ -21,6 +21,7 @@ mod queries;
 mod queue;
 mod reactions;
 mod receipts;
+mod relayed;
 mod removed;
 mod reopening;
 mod sagas;

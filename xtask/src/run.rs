@@ -26,6 +26,7 @@ pub(crate) fn test(top: &Path, steps: &[&Step]) -> Result<(), String> {
     let _lock = cache::lock(top, &cache::source())?;
     setup::install_missing(top)?;
     setup::system_package(top, "ip -V", "iproute2")?;
+    setup::system_package(top, "nft --version", "nftables")?;
     setup::system_package(top, "openssl version", "openssl")?;
     setup::system_package(top, "curl --version", "curl")?;
     cache::copy_checkout(top)?;

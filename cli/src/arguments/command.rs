@@ -13,7 +13,7 @@ use super::files::{Backup, Batch, Import, Merge, Restore};
 use super::history::{Adopt, Feed, Revoke};
 use super::objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
 use super::table::Table;
-use super::values::{bytes, time};
+use super::values::{bytes, relay, time};
 use crate::observe::Format;
 
 #[derive(Debug, Subcommand)]
@@ -374,9 +374,15 @@ pub(crate) struct Serve {
     /// The private key of that certificate (PEM).
     #[arg(long, value_name = "FILE", requires = "tls_cert")]
     pub(crate) tls_key: Option<PathBuf>,
-    /// Do not relay connections to peers that cannot be dialled, such as browsers.
+    /// Do not relay connections to peers that cannot be dialled, such as browsers and devices behind routers.
     #[arg(long)]
     pub(crate) no_relay: bool,
+    /// Let devices in other networks reach this one through a relay: any public `rejoin serve`. Repeatable.
+    #[arg(long, value_name = "MULTIADDR", value_parser = relay)]
+    pub(crate) through: Vec<Multiaddr>,
+    /// Use no relays but those of --through. By default a device behind a router also uses the public nodes that it dials.
+    #[arg(long)]
+    pub(crate) no_through: bool,
     /// Stay connected to this peer; repeatable.
     #[arg(long, value_name = "MULTIADDR")]
     pub(crate) peer: Vec<Multiaddr>,

@@ -6,8 +6,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use encoding_rs::Encoding;
 use jiff::civil::{DateTime, Time};
 use jiff::{Timestamp, ZonedDateTime};
-use rejoin::Token;
 use rejoin::core::row::Kind;
+use rejoin::net::network::address::is_relayed;
+use rejoin::{Multiaddr, Token};
 
 /// A number and its unit.
 fn quantity(text: &str, units: &[(&str, u64)]) -> Option<u64> {
@@ -27,6 +28,18 @@ pub(super) fn bytes(text: &str) -> Result<u64, String> {
 
 pub(super) fn token(text: &str) -> Result<Token, String> {
     text.parse().map_err(|_| "it is not a token: `rejoin token SPACE` prints one".into())
+}
+
+pub(super) fn relay(text: &str) -> Result<Multiaddr, String> {
+    let address = text.parse().map_err(|error| {
+        format!("{error}; write an address that the relay's `rejoin serve` prints, such as /dns4/hub.example.org/tcp/7000")
+    })?;
+    if is_relayed(&address) {
+        return Err(
+            "that address leads through a relay: name the relay itself, the part before /p2p-circuit".into(),
+        );
+    }
+    Ok(address)
 }
 
 /// A point in the history of a space: a time, or a token or cursor.

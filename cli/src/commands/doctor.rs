@@ -1,11 +1,12 @@
 //! The checks of `doctor` that need a node. [`crate::doctor`] checks the data directory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rejoin::core::engine::Event;
 use rejoin::core::limits::CLOCK_AHEAD_MS;
 use rejoin::core::row::ReadRows;
+use rejoin::net::network::address::{is_relayed, peer_of, relay_of};
 use rejoin::{Author, Error, Multiaddr, Node, Space, What};
 use serde_json::json;
 
@@ -156,7 +157,8 @@ fn latest(space: &Space) -> Result<Vec<(Author, u64)>, Error> {
 }
 
 fn addresses(node: &Node) -> Check {
-    let all: Vec<String> = node.addresses().iter().map(ToString::to_string).collect();
+    let (relayed, own): (Vec<_>, Vec<_>) = node.addresses().into_iter().partition(is_relayed);
+    let all: Vec<String> = own.iter().map(ToString::to_string).collect();
     if all.is_empty() {
         return Check::fine(
             "addresses",
@@ -180,7 +182,12 @@ fn addresses(node: &Node) -> Check {
         true => "browsers can connect from pages served over HTTP",
         false => "browsers cannot connect: `rejoin serve --listen /ip4/0.0.0.0/tcp/7000/ws` allows that",
     };
-    Check::fine("addresses", format!("listens on {}{reach}; {pages}", kinds.join(", ")))
+    let relays = match relayed.iter().filter_map(|it| peer_of(&relay_of(it)?)).collect::<BTreeSet<_>>().len()
+    {
+        0 => String::new(),
+        relays => format!("; other networks reach it through {}", count(relays as u64, "relay")),
+    };
+    Check::fine("addresses", format!("listens on {}{reach}; {pages}{relays}", kinds.join(", ")))
 }
 
 fn places(node: &Node) -> Option<Check> {
@@ -199,7 +206,7 @@ async fn peers(node: &Node) -> Check {
         return Check::fine("peers", "the node was opened without a network".into());
     };
     let mut known: Vec<Multiaddr> = Vec::new();
-    let mut here = std::collections::BTreeSet::new();
+    let mut here = BTreeSet::new();
     for space in node.spaces().into_iter().filter(|space| !space.is_left().unwrap_or(false)) {
         known.extend(space.known_peers().unwrap_or_default());
     }

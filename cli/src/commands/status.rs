@@ -70,7 +70,7 @@ fn space(node: &Node, space: &Space) -> Result<Value, Error> {
         "bulk_started": stats.bulk_started,
         "bulk_committed": stats.bulk_committed,
         "forks": stats.forks,
-        "peers": peers.iter().map(|it| peer(space, it)).collect::<Vec<_>>(),
+        "peers": peers.iter().map(|it| peer(node, space, it)).collect::<Vec<_>>(),
     });
     if space.is_joining()? {
         described["joining"] = json!({ "addresses": space.known_peers()?.len() });
@@ -110,11 +110,13 @@ pub(super) fn here(
     Ok(())
 }
 
-fn peer(space: &Space, peer: &Peer) -> Value {
+fn peer(node: &Node, space: &Space, peer: &Peer) -> Value {
     let described = json!({
         "peer": peer.peer.to_string(),
         "addr": peer.address.as_ref().map(ToString::to_string),
         "connected": peer.online,
+        "relayed": peer.is_relayed(),
+        "relay": node.network().is_some_and(|network| network.relays().contains(&peer.peer)),
         "since": peer.since,
         "seen_by": peer.seen_by,
         "seen_at": peer.seen_at,
@@ -132,7 +134,8 @@ pub(super) fn peers(node: &Node, answer: &mut Answer<'_>) {
     let mut all = Vec::new();
     for space in node.spaces() {
         // A space with a failed store has no peers. `status` reports the failure.
-        for mut described in space.status().iter().flat_map(|status| &status.peers).map(|it| peer(&space, it))
+        for mut described in
+            space.status().iter().flat_map(|status| &status.peers).map(|it| peer(node, &space, it))
         {
             described["space"] = space.name().into();
             all.push(described);

@@ -16,6 +16,8 @@ use crate::failure::Failure;
 /// How long the command waits for its turn at a full node, and how often it asks.
 const TURN_WITHIN: Duration = Duration::from_secs(120);
 const ASK_EVERY: Duration = Duration::from_secs(3);
+/// How many relayed addresses it dials.
+const RELAYED: usize = 8;
 
 pub(super) async fn sync(
     node: &Node,
@@ -57,19 +59,27 @@ pub(super) async fn sync(
     Ok(())
 }
 
-/// Dials all addresses that tickets named for a space.
+/// Dials all addresses that tickets named for a space. If none answers, it dials some relayed addresses of the space's devices.
 async fn first_to_answer(node: &Node, space: &Space) -> Result<Multiaddr, Failure> {
-    let (addresses, network) = (space.known_peers()?, node.network().ok_or(Error::Offline)?);
-    if addresses.is_empty() {
+    let network = node.network().ok_or(Error::Offline)?;
+    let relayed = space.relayed_peers()?.into_iter().flat_map(|(_, addresses)| addresses).take(RELAYED);
+    let dial =
+        |address: Multiaddr| Box::pin(async { network.dial(address.clone()).await.map(|_: PeerId| address) });
+    let mut failure = None;
+    for addresses in [space.known_peers()?, relayed.collect()].into_iter().filter(|all| !all.is_empty()) {
+        match select_ok(addresses.into_iter().map(dial)).await {
+            Ok((address, _)) => return Ok(address),
+            Err(error) => failure = failure.or(Some(error)),
+        }
+    }
+    let Some(error) = failure else {
         let name = space.name();
         return Err(Failure::usage(format!(
             "no ticket has named an address for {name}: run `rejoin sync {name} ADDRESS` with an address that the other \
              device's `rejoin serve` prints"
         )));
-    }
-    let dial =
-        |address: Multiaddr| Box::pin(async { network.dial(address.clone()).await.map(|_: PeerId| address) });
-    Ok(select_ok(addresses.into_iter().map(dial)).await.map_err(Error::from)?.0)
+    };
+    Err(Error::from(error).into())
 }
 
 /// The node that made a sync fail because it has no place.

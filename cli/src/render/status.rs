@@ -1,6 +1,7 @@
 //! The text of `status` and `peers`: how many changes wait, for which peer, since when, and what to do.
 
 use indicatif::DecimalBytes;
+use rejoin::net::replica::LACKS_SPACE;
 use serde_json::Value;
 
 use super::look::{Look, Tone};
@@ -66,8 +67,11 @@ fn sentence(space: &Value, runs: bool, look: Look) -> String {
         let come = count(number(space, "staged"), "row");
         parts.push(format!("received {come} of a bulk sync, which become visible when it is complete"));
     }
-    let peers: &Vec<Value> =
-        &items(&space["peers"]).iter().filter(|peer| peer["removed"] != true).cloned().collect();
+    let peers: &Vec<Value> = &items(&space["peers"])
+        .iter()
+        .filter(|peer| peer["removed"] != true && !only_relays(peer))
+        .cloned()
+        .collect();
     if let over @ 1.. = number(space, "over_quota") {
         let words = format!(
             "this device is {} over its quota: peers accept more data after it deletes that much",
@@ -108,6 +112,12 @@ fn sentence(space: &Value, runs: bool, look: Look) -> String {
         }
     }
     format!("{}: {}", look.paint(Tone::Heading, &name), parts.join("; "))
+}
+
+/// Whether a peer is a relay that lacks the space. No change waits for it.
+fn only_relays(peer: &Value) -> bool {
+    let lacks = peer["connected"] != true || peer["parted"] == LACKS_SPACE;
+    peer["relay"] == true && peer["proven_at"].is_null() && lacks
 }
 
 /// The space was joined, and its data has not arrived.
@@ -200,8 +210,13 @@ fn together(peers: &[Value], rows: u64, look: Look) -> Option<String> {
     let proven =
         first["proven_at"].as_u64().map_or_else(String::new, |at| format!(", proven {} ago", since(at)));
     let rows = count(rows, "row");
+    let way = match same.iter().filter(|peer| peer["relayed"] == true).count() {
+        0 => String::new(),
+        all if all == same.len() => " through a relay".into(),
+        some => format!(" ({some} through a relay)"),
+    };
     Some(match first["connected"] == true {
-        true => look.paint(Tone::Good, &format!("{rows} in sync with {who}{proven}")),
+        true => look.paint(Tone::Good, &format!("{rows} in sync with {who}{way}{proven}")),
         false => format!(
             "{rows}, last synced with {who}, offline{}{proven}; newer changes may be missing",
             lasting(first)
@@ -221,9 +236,12 @@ pub(super) fn peers(all: &[Value], look: Look) -> String {
             format!("{}\t{}{}", cells(peer), standing(peer), named(peer))
         });
     }
-    let row = |peer: &Value| vec![plain(&peer["space"]), short(peer), standing(peer), plain(&peer["addr"])];
+    let row = |peer: &Value| {
+        let way = if peer["relayed"] == true { "relayed" } else { "direct" };
+        vec![plain(&peer["space"]), short(peer), standing(peer), way.into(), plain(&peer["addr"])]
+    };
     let rows: Vec<Vec<String>> = all.iter().map(row).collect();
-    let headings = ["space", "peer", "state", "address"].map(str::to_owned);
+    let headings = ["space", "peer", "state", "way", "address"].map(str::to_owned);
     if rows.is_empty() { look.paint(Tone::Quiet, "none") } else { table(look, &headings, &rows) }
 }
 
@@ -232,6 +250,9 @@ fn standing(peer: &Value) -> String {
     let (behind, seen_by) = (number(peer, "behind"), number(peer, "seen_by"));
     if peer["removed"] == true {
         return "removed from the space".into();
+    }
+    if only_relays(peer) && peer["connected"] == true {
+        return "a relay that does not hold this space".into();
     }
     if let Some(why) = peer["delay"]["why"].as_str() {
         return format!("has to wait: {why}");

@@ -20,6 +20,7 @@
 //! | [`gateway`] | HTTP clients: data, tokens, event streams, kills, limits |
 //! | [`disk`] | full and read-only disks |
 //! | [`nearby`] | devices on one network find each other without an address |
+//! | [`routers`] | devices behind routers meet through a relay, and connect directly if they can |
 //! | [`process`] | signals, locks, concurrent commands, long paths |
 //! | [`once`] | retries after a kill, tokens |
 //! | [`recording`] | a recording replays to the node's state, or the replay names the fault |
@@ -44,6 +45,7 @@ mod hub;
 mod human;
 mod import;
 mod intent;
+mod internet;
 mod live;
 mod manners;
 mod members;
@@ -58,6 +60,7 @@ mod queue;
 mod recording;
 mod released;
 mod rollback;
+mod routers;
 mod secret;
 mod shapes;
 mod streams;

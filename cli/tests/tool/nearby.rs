@@ -2,11 +2,8 @@
 
 use std::process::Command;
 
+use crate::internet::{ALONE, works_alone};
 use crate::support::{Home, PATIENCE};
-
-/// The test script. All its processes end with it.
-const ALONE: &[&str] =
-    &["--map-root-user", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
 const MACHINES: &str = r#"
 set -eu
@@ -34,13 +31,7 @@ echo met
 
 #[test]
 fn devices_on_one_network_find_each_other_without_an_address() {
-    // Some systems do not allow unprivileged namespaces.
-    if !Command::new("unshare")
-        .args(ALONE)
-        .args(["ip", "link"])
-        .output()
-        .is_ok_and(|ran| ran.status.success())
-    {
+    if !works_alone(&["ip", "link"]) {
         return rejoin_testkit::skip("`unshare` cannot make namespaces here, or `ip` (iproute2) is missing");
     }
     let home = Home::empty();

@@ -130,7 +130,14 @@ impl Bridge {
         let bridge = Self(Arc::new(inner));
         spawn(bridge.clone().run_commands(orders));
         let opener = bridge.opener();
-        let watches = Watches { peers: peers_watch, listening, kept, capacity };
+        let watches = Watches {
+            peers: peers_watch,
+            listening,
+            kept,
+            capacity,
+            #[cfg(not(target_family = "wasm"))]
+            relays: watch::channel(Vec::new()).1,
+        };
         let network = Network {
             local,
             commands,

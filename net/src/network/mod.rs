@@ -6,6 +6,7 @@
 //! There are two carriers: libp2p ([`crate::swarm`]), and a host that moves whole messages ([`bridge`]), such as the
 //! tabs of a browser or a test. A [`gateway`] connects the two.
 
+pub mod address;
 pub mod bridge;
 #[cfg(not(target_family = "wasm"))]
 pub mod calls;
@@ -119,6 +120,8 @@ pub(crate) struct Watches {
     pub(crate) listening: watch::Receiver<Vec<Multiaddr>>,
     pub(crate) kept: watch::Receiver<Vec<Kept>>,
     pub(crate) capacity: watch::Receiver<Capacity>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) relays: watch::Receiver<Vec<PeerId>>,
 }
 
 impl std::fmt::Debug for Network {
@@ -133,7 +136,7 @@ impl Network {
         self.local
     }
 
-    /// Watches the addresses that this node listens on, without its id.
+    /// Watches the addresses that this node listens on, without its id. Only a [relayed](address::is_relayed) one ends in the id.
     pub fn listening(&self) -> watch::Receiver<Vec<Multiaddr>> {
         self.watches.listening.clone()
     }
@@ -182,6 +185,17 @@ impl Network {
     /// Watches how many devices are connected or waiting, and which other nodes are full.
     pub fn capacity(&self) -> watch::Receiver<Capacity> {
         self.watches.capacity.clone()
+    }
+
+    /// Returns the last 64 relays that have given this node a reservation, or have carried one of its connections.
+    #[cfg(not(target_family = "wasm"))]
+    pub fn relays(&self) -> Vec<PeerId> {
+        self.watches.relays.borrow().clone()
+    }
+
+    /// Returns whether a peer is connected only through a relay, or `None` if it is not connected.
+    pub fn is_relayed(&self, peer: &PeerId) -> Option<bool> {
+        self.watches.peers.borrow().get(peer).map(|connected| address::is_relayed(&connected.address))
     }
 
     /// Whether a test wants the next gossiped message dropped.

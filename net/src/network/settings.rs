@@ -20,8 +20,14 @@ pub struct Settings {
     pub mdns: bool,
     /// Whether peers that cannot listen, such as pages, may be reached through this node.
     pub relay: bool,
-    /// Whether to be reached through peers that relay. For a node that cannot listen.
+    /// Whether to be reached through any peer that relays. For a node that cannot listen.
     pub through: bool,
+    /// Whether to be reached through dialled relays with a public address, if they see this node behind a router.
+    #[cfg(not(target_family = "wasm"))]
+    pub through_public: bool,
+    /// Relays to stay connected to, and to be reached through.
+    #[cfg(not(target_family = "wasm"))]
+    pub relays: Vec<Multiaddr>,
     /// The time between two pings. A silent connection is closed after four to six heartbeats, or after nine seconds if that is
     /// sooner, but never before three heartbeats.
     pub heartbeat: Duration,
@@ -70,6 +76,10 @@ impl Settings {
             mdns: false,
             relay: false,
             through: false,
+            #[cfg(not(target_family = "wasm"))]
+            through_public: false,
+            #[cfg(not(target_family = "wasm"))]
+            relays: Vec::new(),
             heartbeat: HEARTBEAT,
             inbound: crate::machine::devices(),
             #[cfg(all(feature = "libp2p", not(target_family = "wasm")))]

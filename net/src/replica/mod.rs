@@ -28,6 +28,7 @@ pub use handle::status::{PeerStatus, Status, Summary};
 pub use handle::{Options, Replica};
 pub use state::News;
 pub use state::membership::{Keep, KeepRemoval, Membership};
+pub use state::peers::LACKS_SPACE;
 pub use state::waiting::{CLOSED, Lost, Wanted};
 pub use state::written::Written;
 #[cfg(feature = "faults")]

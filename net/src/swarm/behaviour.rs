@@ -33,6 +33,9 @@ pub(super) struct Behaviour {
     relay: Toggle<relay::Behaviour>,
     #[cfg(not(target_family = "wasm"))]
     mdns: Toggle<mdns::tokio::Behaviour>,
+    /// Last, because it keeps state for each connection that it sees, and an earlier protocol may deny one.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) punch: super::punch::Punch,
 }
 
 pub(super) type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -56,6 +59,8 @@ pub(super) fn behaviour(
         relay: settings.relay.then(|| relaying(keys, settings.inbound as usize)).into(),
         #[cfg(not(target_family = "wasm"))]
         mdns: found_near(keys, settings.mdns)?.into(),
+        #[cfg(not(target_family = "wasm"))]
+        punch: super::punch::Punch::new(keys.public().to_peer_id()),
     })
 }
 
@@ -72,7 +77,7 @@ fn found_near(keys: &Keypair, mdns: bool) -> Result<Option<mdns::tokio::Behaviou
     Ok(mdns.then(|| mdns::tokio::Behaviour::new(mdns::Config::default(), local)).transpose()?)
 }
 
-/// Lets peers that cannot listen, such as pages, be reached through this node.
+/// Lets peers that cannot be dialled be reached through this node.
 #[cfg(not(target_family = "wasm"))]
 fn relaying(keys: &Keypair, devices: usize) -> relay::Behaviour {
     const HOUR: Duration = Duration::from_secs(60 * 60);

@@ -1,81 +1,104 @@
 //! Relay reservations (libp2p's circuit relay, version 2).
 //!
-//! A node that cannot listen, such as a page, asks its relaying peers for a *reservation*. Its address is then the
-//! relay's address followed by `/p2p-circuit`.
+//! A node that cannot be dialled, such as a page or a laptop behind a router, asks relays for a *reservation*. Its address
+//! is then the relay's address followed by `/p2p-circuit`.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use libp2p::core::transport::ListenerId;
 use libp2p::multiaddr::Protocol;
-use libp2p::{Multiaddr, PeerId, StreamProtocol, relay};
+use libp2p::{Multiaddr, PeerId};
 
-/// Maximum number of reservations.
+use super::connections::without_peer;
+use crate::host::Instant;
+
+/// Maximum number of reservations at relays that the user has not named.
 const MOST: usize = 4;
+/// The pause before a relay is asked again, after it has refused or ended a reservation.
+const PAUSE: Duration = Duration::from_secs(5);
 
-/// The requested reservations.
-pub(super) struct Circuits {
-    /// Whether this node wants any.
-    wanted: bool,
-    asked: BTreeMap<PeerId, ListenerId>,
+/// A connected peer that gives reservations.
+struct Offer {
+    /// The address to listen on.
+    circuit: Multiaddr,
+    is_named: bool,
+    listener: Option<ListenerId>,
+    next: Instant,
 }
+
+/// The relays that this node may use, and its reservations there.
+#[derive(Default)]
+pub(super) struct Circuits(BTreeMap<PeerId, Offer>);
 
 impl Circuits {
-    pub(super) const fn new(wanted: bool) -> Self {
-        Self { wanted, asked: BTreeMap::new() }
+    /// Adds a relay that answers at this address.
+    pub(super) fn offer(&mut self, relay: PeerId, address: &Multiaddr, is_named: bool) {
+        if self.0.get(&relay).is_none_or(|offer| offer.listener.is_none()) {
+            let circuit = without_peer(address).with(Protocol::P2p(relay)).with(Protocol::P2pCircuit);
+            self.0.insert(relay, Offer { circuit, is_named, listener: None, next: Instant::now() });
+        }
     }
 
-    /// Returns the circuit address to listen on, if the peer is a relay and another reservation is useful.
-    pub(super) fn through(
-        &self,
-        peer: PeerId,
-        address: &Multiaddr,
-        speaks: &[StreamProtocol],
-    ) -> Option<Multiaddr> {
-        let offers = speaks.contains(&relay::HOP_PROTOCOL_NAME);
-        // A relay that is itself reached through a relay cannot be used.
-        let direct = !is_circuit(address);
-        let useful = self.wanted && offers && direct && self.asked.len() < MOST;
-        (useful && !self.asked.contains_key(&peer)).then(|| {
-            super::connections::without_peer(address).with(Protocol::P2p(peer)).with(Protocol::P2pCircuit)
-        })
+    /// Requests the reservations that are due. `listen` starts one.
+    pub(super) fn ask(
+        &mut self,
+        is_connected: impl Fn(&PeerId) -> bool,
+        mut listen: impl FnMut(Multiaddr) -> Option<ListenerId>,
+    ) {
+        self.0.retain(|relay, offer| offer.listener.is_some() || is_connected(relay));
+        let mut held = self.0.values().filter(|offer| offer.listener.is_some() && !offer.is_named).count();
+        let now = Instant::now();
+        for offer in self.0.values_mut().filter(|offer| offer.listener.is_none() && offer.next <= now) {
+            if offer.is_named || held < MOST {
+                (offer.listener, offer.next) = (listen(offer.circuit.clone()), now + PAUSE);
+                held += usize::from(!offer.is_named);
+            }
+        }
     }
 
-    pub(super) fn asked(&mut self, peer: PeerId, listener: ListenerId) {
-        self.asked.insert(peer, listener);
+    /// Returns the address that a reservation was requested with.
+    pub(super) fn of(&self, listener: ListenerId) -> Option<&Multiaddr> {
+        self.0.values().find(|offer| offer.listener == Some(listener)).map(|offer| &offer.circuit)
     }
 
-    /// Removes the reservation of a closed listener. It is requested again when the peer next lists its protocols.
-    pub(super) fn ended(&mut self, listener: ListenerId) {
-        self.asked.retain(|_, other| *other != listener);
+    /// Records that a listener has closed, and returns its address if it was a reservation.
+    pub(super) fn ended(&mut self, listener: ListenerId) -> Option<Multiaddr> {
+        let offer = self.0.values_mut().find(|offer| offer.listener == Some(listener))?;
+        offer.listener = None;
+        Some(offer.circuit.clone())
     }
-}
-
-/// Whether an address leads through a third node.
-pub(super) fn is_circuit(address: &Multiaddr) -> bool {
-    address.iter().any(|part| part == Protocol::P2pCircuit)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    #[test]
-    fn one_reservation_with_each_peer_that_offers_them() {
-        let speaks = [relay::HOP_PROTOCOL_NAME, relay::STOP_PROTOCOL_NAME];
+    /// Returns the reservations that are requested now.
+    fn ask(circuits: &mut Circuits, gone: Option<PeerId>) -> Vec<(ListenerId, Multiaddr)> {
+        let mut asked = Vec::new();
+        let listen = |circuit| {
+            asked.push((ListenerId::next(), circuit));
+            asked.last().map(|(listener, _)| *listener)
+        };
+        circuits.ask(|relay| Some(*relay) != gone, listen);
+        asked
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn one_reservation_at_each_relay_and_another_after_it_ends() {
         let address: Multiaddr = "/ip4/127.0.0.1/tcp/1/ws".parse().expect("an address");
-        let peer = PeerId::random();
-        assert_eq!(Circuits::new(false).through(peer, &address, &speaks), None);
-        let mut circuits = Circuits::new(true);
-        assert_eq!(circuits.through(peer, &address, &speaks[1..]), None);
-        let through = circuits.through(peer, &address, &speaks).expect("it offers them");
-        assert_eq!(through.to_string(), format!("{address}/p2p/{peer}/p2p-circuit"));
-        assert_eq!(circuits.through(peer, &through, &speaks), None, "a relayed relay");
-        let listener = ListenerId::next();
-        circuits.asked(peer, listener);
-        assert_eq!(circuits.through(peer, &address, &speaks), None);
-        circuits.ended(ListenerId::next());
-        assert_eq!(circuits.through(peer, &address, &speaks), None);
+        let (relay, mut circuits) = (PeerId::random(), Circuits::default());
+        circuits.offer(relay, &address, false);
+        let (listener, circuit) = ask(&mut circuits, None).remove(0);
+        assert_eq!(circuit.to_string(), format!("{address}/p2p/{relay}/p2p-circuit"));
+        circuits.offer(relay, &address, false);
+        assert_eq!((circuits.ended(ListenerId::next()), ask(&mut circuits, None)), (None, Vec::new()));
+        assert_eq!((circuits.ended(listener), ask(&mut circuits, None)), (Some(circuit), Vec::new()));
+        tokio::time::advance(PAUSE).await;
+        let (listener, _) = ask(&mut circuits, None).remove(0);
         circuits.ended(listener);
-        assert!(circuits.through(peer, &address, &speaks).is_some());
+        tokio::time::advance(PAUSE).await;
+        assert!(ask(&mut circuits, Some(relay)).is_empty() && circuits.0.is_empty());
     }
 }

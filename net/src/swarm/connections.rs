@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use libp2p::core::ConnectedPoint;
 use libp2p::multiaddr::Protocol;
 use libp2p::swarm::ConnectionId;
 use libp2p::{Multiaddr, PeerId};
@@ -12,6 +13,7 @@ use super::awake::Awake;
 use super::muxer::Signs;
 use crate::host::Instant;
 use crate::network::Connected;
+use crate::network::address::is_relayed;
 
 /// A connection is dead after this much silence at the latest, or after three heartbeats if that is longer.
 const LONGEST_SILENCE: Duration = Duration::from_secs(9);
@@ -28,6 +30,10 @@ struct Connection {
 }
 
 impl Connection {
+    fn is_relayed(&self) -> bool {
+        is_relayed(&self.connected.address)
+    }
+
     /// Other bytes count as an answer, but the detector does not learn from their timing.
     fn is_dead(&self, now: Duration, longest: Duration) -> bool {
         let mut detector = self.detector.clone();
@@ -40,7 +46,7 @@ impl Connection {
 }
 
 pub(super) struct Connections {
-    /// Oldest first.
+    /// Direct ones first, then oldest first.
     by_peer: BTreeMap<PeerId, Vec<Connection>>,
     count: usize,
     heartbeat: Duration,
@@ -55,14 +61,19 @@ impl Connections {
         Self { by_peer: BTreeMap::new(), count: 0, heartbeat, signs, clock, checked_at: Instant::now() }
     }
 
-    pub(super) fn add(&mut self, peer: PeerId, id: ConnectionId, connected: Connected) {
+    /// A direct connection takes over from a relayed one, and with it the duty to open streams.
+    pub(super) fn add(&mut self, peer: PeerId, id: ConnectionId, mut connected: Connected) {
         let detector = PhiDetector::new(self.heartbeat, self.clock.now());
-        self.by_peer.entry(peer).or_default().push(Connection {
-            id,
-            connected,
-            detector,
-            active_at: Duration::ZERO,
-        });
+        let all = self.by_peer.entry(peer).or_default();
+        let relayed = all.iter().position(Connection::is_relayed).filter(|_| !is_relayed(&connected.address));
+        if let Some(at) = relayed {
+            connected.dialled |= all[at].connected.dialled;
+            connected.we_dialled |= all[at].connected.we_dialled;
+        }
+        all.insert(
+            relayed.unwrap_or(all.len()),
+            Connection { id, connected, detector, active_at: Duration::ZERO },
+        );
         self.count += 1;
     }
 
@@ -75,6 +86,16 @@ impl Connections {
         }
         self.count -= removed;
         removed > 0
+    }
+
+    /// Returns the relayed connections of a peer, if `id` is a direct one.
+    pub(super) fn replaced_by(&self, peer: &PeerId, id: ConnectionId) -> Vec<ConnectionId> {
+        let all = || self.by_peer.get(peer).into_iter().flatten();
+        let is_direct = all().any(|connection| connection.id == id && !connection.is_relayed());
+        all()
+            .filter(|connection| is_direct && connection.is_relayed())
+            .map(|connection| connection.id)
+            .collect()
     }
 
     /// The peer has answered a ping.
@@ -122,12 +143,12 @@ impl Connections {
         self.by_peer.contains_key(peer)
     }
 
-    /// Oldest first.
+    /// Direct ones first, then oldest first.
     pub(super) fn ids(&self, peer: &PeerId) -> Vec<ConnectionId> {
         self.by_peer.get(peer).into_iter().flatten().map(|connection| connection.id).collect()
     }
 
-    /// The oldest connection of a peer, which carries the streams that this side opens.
+    /// The first connection of a peer, which carries the streams that this side opens.
     pub(super) fn of(&self, peer: &PeerId) -> Option<&Connected> {
         self.by_peer.get(peer)?.first().map(|connection| &connection.connected)
     }
@@ -140,6 +161,16 @@ impl Connections {
             connected.we_dialled && without_peer(&connected.address) == address
         };
         self.by_peer.iter().find(|(_, all)| all.iter().any(is_there)).map(|(peer, _)| *peer)
+    }
+}
+
+/// Where the peer of a connection is. For an inbound circuit libp2p reports only the peer's id, so the relay is added.
+pub(super) fn remote_address(endpoint: &ConnectedPoint) -> Multiaddr {
+    match endpoint {
+        ConnectedPoint::Listener { local_addr, send_back_addr } if is_relayed(local_addr) => {
+            local_addr.iter().chain(send_back_addr).collect()
+        }
+        _ => endpoint.get_remote_address().clone(),
     }
 }
 

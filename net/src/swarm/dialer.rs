@@ -7,7 +7,6 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use libp2p::multiaddr::Protocol;
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId};
 use rejoin_core::resilience::Backoff;
@@ -16,6 +15,7 @@ use tracing::debug;
 use crate::host::Instant;
 use crate::keys::draw;
 use crate::network::Kept;
+use crate::network::address::peer_of;
 
 /// Pauses between dials.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), LONGEST_PAUSE);
@@ -123,6 +123,12 @@ impl Dialer {
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn lose(&mut self, address: &Multiaddr) {
         self.0.retain(|target| !target.found || target.address != *address);
+    }
+
+    /// Returns the peer that has answered at a kept address, or that the address names.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) fn peer_at(&self, address: &Multiaddr) -> Option<PeerId> {
+        self.0.iter().find(|target| target.address == *address)?.peer
     }
 
     /// Returns the state of the configured addresses.
@@ -233,16 +239,10 @@ impl Target {
     }
 }
 
-/// Returns the peer at the end of an address. A relayed address also names the relay, earlier.
-pub(super) fn peer_of(address: &Multiaddr) -> Option<PeerId> {
-    match address.iter().last() {
-        Some(Protocol::P2p(peer)) => Some(peer),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use libp2p::multiaddr::Protocol;
+
     use super::*;
 
     fn address(port: usize) -> Multiaddr {

@@ -3,16 +3,20 @@
 use std::collections::HashMap;
 
 use libp2p::core::transport::ListenerId;
+use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, Swarm};
 use tokio::sync::watch;
 
 use super::behaviour::Behaviour;
+use crate::network::address::{is_public, is_relayed};
 use crate::network::{Answer, NetworkError, Settings};
 
 pub(super) struct Listeners {
     /// A relay tells its clients all its addresses.
     relays: bool,
     announce: Vec<Multiaddr>,
+    /// Whether to report the private addresses of its relays too.
+    shows_all: bool,
     /// Listeners that have no address yet. Their callers may have stopped waiting.
     starting: HashMap<ListenerId, (Multiaddr, Answer<()>)>,
     listening: watch::Sender<Vec<Multiaddr>>,
@@ -26,7 +30,16 @@ impl Listeners {
         let announce = settings.announce.clone();
         announce.iter().for_each(|address| swarm.add_external_address(address.clone()));
         let (listening, shown) = watch::channel(announce.clone());
-        (Self { relays: settings.relay, announce, starting: HashMap::new(), listening }, shown)
+        (
+            Self {
+                relays: settings.relay,
+                announce,
+                shows_all: settings.through,
+                starting: HashMap::new(),
+                listening,
+            },
+            shown,
+        )
     }
 
     pub(super) fn listen(&mut self, swarm: &mut Swarm<Behaviour>, address: Multiaddr, answer: Answer<()>) {
@@ -50,6 +63,36 @@ impl Listeners {
         self.listening.send_modify(|all| all.push(address));
         if let Some((_, answer)) = self.starting.remove(&listener) {
             let _ = answer.send(Ok(()));
+        }
+    }
+
+    /// Reports a relayed address. `circuit` is where this node has reached the relay.
+    ///
+    /// A relay lists all its addresses, and a rented server often knows only private ones. So a native node reports the address
+    /// that worked for it, and the public ones. Each renewal of the reservation lists them again.
+    pub(super) fn on_reserved(&mut self, swarm: &Swarm<Behaviour>, circuit: &Multiaddr, listed: Multiaddr) {
+        let shows_all = cfg!(target_family = "wasm") || self.shows_all;
+        let dialled = (!shows_all).then(|| circuit.clone().with(Protocol::P2p(*swarm.local_peer_id())));
+        let listed = Some(listed).filter(|listed| shows_all || is_public(listed));
+        self.listening.send_modify(|all| {
+            for address in dialled.into_iter().chain(listed) {
+                if !all.contains(&address) {
+                    all.push(address);
+                }
+            }
+        });
+    }
+
+    /// A reservation has ended.
+    pub(super) fn on_unreserved(&mut self, swarm: &Swarm<Behaviour>, circuit: Multiaddr) {
+        let dialled = circuit.with(Protocol::P2p(*swarm.local_peer_id()));
+        self.listening.send_modify(|all| all.retain(|other| *other != dialled));
+    }
+
+    /// libp2p counts a relayed address as external. A relay would list it to its clients, which cannot use two relays in a row.
+    pub(super) fn on_confirmed(&self, swarm: &mut Swarm<Behaviour>, address: &Multiaddr) {
+        if self.relays && is_relayed(address) {
+            swarm.remove_external_address(address);
         }
     }
 

@@ -17,6 +17,10 @@ mod opener;
 mod places;
 #[cfg(target_family = "wasm")]
 mod prompt;
+#[cfg(not(target_family = "wasm"))]
+mod punch;
+#[cfg(not(target_family = "wasm"))]
+mod relays;
 #[cfg(feature = "webrtc")]
 mod small_frames;
 mod sources;
@@ -43,6 +47,11 @@ impl Network {
         for address in settings.listen {
             network.listen(address).await?;
         }
+        // A dial uses the listening port only once it is open. Hole punching needs the router's mapping of that port.
+        let kept = settings.peers.into_iter();
+        #[cfg(not(target_family = "wasm"))]
+        let kept = kept.chain(settings.relays);
+        kept.for_each(|address| network.keep(address));
         Ok(network)
     }
 

@@ -11,23 +11,26 @@ use libp2p::identity::Keypair;
 use libp2p::mdns;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, Swarm, identify, ping};
+use libp2p::{Multiaddr, PeerId, Swarm, identify, ping, relay};
 use litemap::LiteMap;
 use tokio::sync::{mpsc, watch};
 use tracing::debug;
 
 use super::behaviour::{Behaviour, BehaviourEvent, limits};
-use super::circuits::{Circuits, is_circuit};
-use super::connections::Connections;
-use super::dialer::{Dialer, peer_of};
+use super::circuits::Circuits;
+use super::connections::{Connections, remote_address};
+use super::dialer::Dialer;
 use super::door::Door;
 use super::listeners::Listeners;
 use super::muxer::Signs;
 use super::places::Admission;
+#[cfg(not(target_family = "wasm"))]
+use super::relays::{Identified, Relays, is_behind_router};
 use super::streams::{Open, Purpose};
 use super::topics::{self, Topics};
 use super::transports::swarm;
 use crate::host::{Instant, until};
+use crate::network::address::{is_relayed, peer_of};
 use crate::network::{
     Answer, Command, Connected, FullNode, Kept, NetworkError, Routes, Settings, Stream, Watches,
 };
@@ -57,6 +60,10 @@ pub(super) struct Task {
     connections: Connections,
     door: Door,
     circuits: Circuits,
+    /// See [`Settings::through`].
+    uses_any_relay: bool,
+    #[cfg(not(target_family = "wasm"))]
+    relays: Relays,
     dialer: Dialer,
     listeners: Listeners,
     peers: watch::Sender<LiteMap<PeerId, Connected>>,
@@ -82,9 +89,16 @@ impl Task {
         let (listeners, listening) = Listeners::new(&mut swarm, settings);
         let (door, capacity) = Door::new(settings);
         let (peers, kept) = (watch::Sender::default(), watch::Sender::default());
-        let watches = Watches { peers: peers.subscribe(), listening, kept: kept.subscribe(), capacity };
-        let mut dialer = Dialer::default();
-        settings.peers.iter().for_each(|address| dialer.keep(address.clone()));
+        #[cfg(not(target_family = "wasm"))]
+        let relays = Relays::new(settings);
+        let watches = Watches {
+            peers: peers.subscribe(),
+            listening,
+            kept: kept.subscribe(),
+            capacity,
+            #[cfg(not(target_family = "wasm"))]
+            relays: relays.used(),
+        };
         let task = Self {
             swarm,
             routes,
@@ -92,8 +106,11 @@ impl Task {
             topics: Topics::default(),
             connections: Connections::new(settings.heartbeat, signs),
             door,
-            circuits: Circuits::new(settings.through),
-            dialer,
+            circuits: Circuits::default(),
+            uses_any_relay: settings.through,
+            #[cfg(not(target_family = "wasm"))]
+            relays,
+            dialer: Dialer::default(),
             listeners,
             peers,
             kept,
@@ -152,6 +169,7 @@ impl Task {
             self.forget(peer, connection);
         }
         self.door.tick(&mut self.swarm);
+        self.reserve();
     }
 
     fn carry_out(&mut self, command: Command) {
@@ -240,14 +258,24 @@ impl Task {
 
     fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
         match event {
-            SwarmEvent::NewListenAddr { listener_id, address } => {
-                self.listeners.on_address(&mut self.swarm, listener_id, address);
+            SwarmEvent::NewListenAddr { listener_id, address } => match self.circuits.of(listener_id) {
+                Some(circuit) => {
+                    #[cfg(not(target_family = "wasm"))]
+                    self.relays.note(circuit);
+                    self.listeners.on_reserved(&self.swarm, circuit, address);
+                }
+                None => self.listeners.on_address(&mut self.swarm, listener_id, address),
+            },
+            SwarmEvent::ExternalAddrConfirmed { address } => {
+                self.listeners.on_confirmed(&mut self.swarm, &address)
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.listeners.on_expired(&mut self.swarm, &[address])
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
-                self.circuits.ended(listener_id);
+                if let Some(circuit) = self.circuits.ended(listener_id) {
+                    self.listeners.on_unreserved(&self.swarm, circuit);
+                }
                 self.listeners.on_expired(&mut self.swarm, &addresses);
                 self.listeners.on_closed(listener_id, reason);
             }
@@ -280,11 +308,11 @@ impl Task {
             }
             #[cfg(not(target_family = "wasm"))]
             BehaviourEvent::Mdns(event) => self.on_mdns(event),
-            BehaviourEvent::Identify(identify::Event::Received { peer_id, info, .. }) => {
-                self.reach_through(peer_id, &info);
+            BehaviourEvent::Identify(identify::Event::Received { peer_id, connection_id, info }) => {
+                self.reach_through(peer_id, connection_id, &info);
             }
             BehaviourEvent::Ping(ping) => match ping.result {
-                Ok(_) => self.connections.answered(&ping.peer, ping.connection),
+                Ok(_) => self.on_answer(ping.peer, ping.connection),
                 Err(ping::Failure::Unsupported) => {
                     debug!(peer = %ping.peer, "the peer does not answer pings: closing the connection");
                     self.swarm.close_connection(ping.connection);
@@ -316,20 +344,51 @@ impl Task {
         self.show_kept();
     }
 
-    /// Asks a peer for a relay reservation, if it offers them.
-    fn reach_through(&mut self, peer: PeerId, info: &identify::Info) {
-        let Some(connected) = self.connections.of(&peer) else { return };
-        let Some(address) = self.circuits.through(peer, &connected.address, &info.protocols) else { return };
-        match self.swarm.listen_on(address) {
-            Ok(listener) => self.circuits.asked(peer, listener),
-            Err(error) => debug!(%peer, %error, "not reached through this peer"),
+    /// Asks a peer for a relay reservation, if it offers them and this node wants one there.
+    fn reach_through(&mut self, peer: PeerId, connection: ConnectionId, info: &identify::Info) {
+        // A relay that is itself reached through a relay cannot be used.
+        let Some(connected) = self.connections.of(&peer).filter(|it| !is_relayed(&it.address)) else {
+            return;
+        };
+        if self.uses_any_relay && info.protocols.contains(&relay::HOP_PROTOCOL_NAME) {
+            self.circuits.offer(peer, &connected.address, false);
+        }
+        #[cfg(not(target_family = "wasm"))]
+        {
+            let dialled = self.swarm.behaviour_mut().punch.observe(connection, &info.observed_addr);
+            let sees_router = is_behind_router(&info.observed_addr, self.swarm.listeners());
+            self.relays.consider(
+                Identified { peer, info, dialled, sees_router },
+                &self.dialer,
+                &mut self.circuits,
+            );
+        }
+        let _ = connection;
+        self.reserve();
+    }
+
+    fn reserve(&mut self) {
+        self.circuits.ask(|relay| self.connections.has(relay), |circuit| self.swarm.listen_on(circuit).ok());
+    }
+
+    /// A direct connection that answers a ping works in both directions, so the relay is no longer needed.
+    fn on_answer(&mut self, peer: PeerId, connection: ConnectionId) {
+        self.connections.answered(&peer, connection);
+        for relayed in self.connections.replaced_by(&peer, connection) {
+            self.swarm.close_connection(relayed);
+            self.forget(peer, relayed);
         }
     }
 
     fn on_connected(&mut self, peer: PeerId, connection: ConnectionId, endpoint: &ConnectedPoint) {
         self.dialer.on_connected(connection, peer);
         let asked = self.dials.remove(&connection);
-        let (address, we_dialled) = (endpoint.get_remote_address().clone(), endpoint.is_dialer());
+        let (address, we_dialled) = (remote_address(endpoint), endpoint.is_dialer());
+        // The peer can ask for a punched dial, so that gives it no place.
+        #[cfg(not(target_family = "wasm"))]
+        let we_dialled = we_dialled && !self.swarm.behaviour_mut().punch.take(connection);
+        #[cfg(not(target_family = "wasm"))]
+        self.relays.note(&address);
         // A caller that dials by hand opens the first stream itself.
         let connected =
             Connected { address, dialled: we_dialled && asked.is_none(), we_dialled, inner: false };
@@ -348,7 +407,7 @@ impl Task {
     /// Whether a new connection adds nothing. A ticket has several addresses of one node, and all are dialled at once.
     fn is_spare(&self, peer: &PeerId, new: &Connected) -> bool {
         let Some(oldest) = self.connections.of(peer) else { return false };
-        (new.dialled && oldest.dialled && !is_circuit(&oldest.address))
+        (new.dialled && oldest.dialled && !is_relayed(&oldest.address))
             || self.connections.ids(peer).len() >= PER_PEER
             || (!new.we_dialled && !self.door.has_spare_room(self.connections.len()))
     }

@@ -19,6 +19,7 @@ use crate::host::{Instant, JoinHandle, spawn};
 use crate::network::{Network, Stream};
 use crate::replica::costs::Costs;
 use crate::replica::state::membership::Closed;
+use crate::replica::state::peers::LACKS_SPACE;
 use crate::replica::state::{News, Shared};
 
 pub(super) struct Streams {
@@ -167,11 +168,7 @@ impl Streams {
         if !has_answered {
             self.syncs.retry(session);
         }
-        let why = if has_answered {
-            "the stream was interrupted"
-        } else {
-            "the peer closed the stream: does it hold this space?"
-        };
+        let why = if has_answered { "the stream was interrupted" } else { LACKS_SPACE };
         self.remove(session, why);
     }
 

@@ -49,6 +49,13 @@ pub struct PeerStatus {
     pub parted: Option<String>,
 }
 
+impl PeerStatus {
+    /// Whether its current or last connection leads through a relay.
+    pub fn is_relayed(&self) -> bool {
+        self.address.as_ref().is_some_and(crate::network::address::is_relayed)
+    }
+}
+
 /// The status of a space on this device.
 #[derive(Clone, Debug)]
 pub struct Status {

@@ -10,6 +10,9 @@ use crate::network::Connected;
 use crate::replica::costs::{Delay, DelayReason};
 use crate::{Multiaddr, PeerId};
 
+/// Why a peer has [parted](crate::replica::PeerStatus::parted) that has not answered the greeting for a space.
+pub const LACKS_SPACE: &str = "the peer closed the stream: does it hold this space?";
+
 /// A comparison that found equal roots.
 struct Proof {
     root: Root,
