@@ -76,6 +76,12 @@ pub(crate) fn tags_in(bytes: &[u8]) -> &[Tag] {
 pub(crate) struct Announcement(Mutex<Payload>);
 
 impl Announcement {
+    /// Whether this device is present.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn is_made(&self) -> bool {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).to_bytes().is_some()
+    }
+
     /// Changes the presence and announces it. Fails and changes nothing if the payload is too long.
     pub(crate) fn change(&self, replica: &Replica, change: impl FnOnce(&mut Payload)) -> Result<()> {
         // The state is replaced as a whole, so it stays valid after a panic.

@@ -269,7 +269,8 @@ impl Feed {
         let (snapshot, cursor) = self.replica.durable_snapshot()?;
         let cursor = cursor.ok_or(Error::NoFeed)?;
         self.place = Some(cursor);
-        let start = Anew { snapshot: Snapshot(snapshot), cursor, scope: self.scope.clone() };
+        let start =
+            Anew { snapshot: Snapshot::new(snapshot, &self.replica), cursor, scope: self.scope.clone() };
         Ok(Step::Anew(Box::new(start)))
     }
 }

@@ -73,9 +73,9 @@ pub use handles::{
 pub use handles::{Document, TextEdits, TextWatch};
 pub use incident::{Incident, Quarantined, What};
 pub use members::Adoptable;
-pub use node::{Builder, Node};
 #[cfg(not(target_family = "wasm"))]
-pub use node::{Restore, Salvage, Salvaged, name_in, verify_backup};
+pub use node::{Asleep, Listed, Restore, Salvage, Salvaged, name_in, verify_backup};
+pub use node::{Builder, Node};
 pub use place::{Kept, Shelf};
 pub use presence::{Here, Presence};
 pub use projection::Projection;

@@ -14,16 +14,33 @@ use std::ops::ControlFlow;
 /// A consistent read-only view of a space at one point in time.
 ///
 /// Drop it soon: the database cannot reuse old pages of its file while a snapshot exists.
-pub struct Snapshot(pub(crate) rejoin_core::engine::Snapshot<Storage>);
+pub struct Snapshot(
+    pub(crate) rejoin_core::engine::Snapshot<Storage>,
+    #[cfg(not(target_family = "wasm"))]
+    #[expect(dead_code, reason = "a subscription keeps the space awake")]
+    tokio::sync::broadcast::Receiver<rejoin_net::replica::News>,
+);
 
 impl Space {
     /// Takes a snapshot, for consistent reads of several objects.
     pub fn snapshot(&self) -> Result<Snapshot> {
-        Ok(Snapshot(self.0.replica.snapshot()?))
+        Ok(Snapshot::new(self.0.replica.snapshot()?, &self.0.replica))
     }
 }
 
 impl Snapshot {
+    #[cfg_attr(target_family = "wasm", expect(unused_variables, reason = "no space sleeps in a page"))]
+    pub(crate) fn new(
+        rows: rejoin_core::engine::Snapshot<Storage>,
+        replica: &rejoin_net::replica::Replica,
+    ) -> Self {
+        Self(
+            rows,
+            #[cfg(not(target_family = "wasm"))]
+            replica.news(),
+        )
+    }
+
     /// Returns the value of a counter.
     pub fn counter(&self, counter: &Counter) -> Result<i64> {
         Ok(counter.0.view()?.value(&self.rows())?)

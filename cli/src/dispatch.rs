@@ -11,6 +11,9 @@ use crate::failure::{self, Failure, LOCK_PAUSE, LOCK_RETRIES};
 use crate::request::Request;
 use crate::{commands, observe, serve, socket};
 
+/// Unused spaces that a command keeps open in the directory of a hub whose spaces sleep.
+const AWAKE: usize = 64;
+
 /// Runs a request, and retries while another command holds the data directory.
 pub(crate) async fn run(data: &Path, request: &Request, show: &mut Show<'_>) -> Result<ExitCode, Failure> {
     for _ in 0..LOCK_RETRIES {
@@ -41,7 +44,10 @@ async fn on_own_node(data: &Path, request: &Request, show: &mut Show<'_>) -> Res
         builder = builder.offline(true);
     }
     let accepts = matches!(request.arguments.command, Command::Init { accept_key: true });
-    let builder = builder.accept_key(accepts).on_demand(request.arguments.command.names_its_spaces());
+    builder = builder.accept_key(accepts).on_demand(request.arguments.command.names_its_spaces());
+    if !request.arguments.command.names_its_spaces() && Node::has_index(data) {
+        builder = builder.awake(AWAKE);
+    }
     let node = arguments::tuned(builder)?.open().await?;
     observe::name(&node);
     let unusable = node.unusable();

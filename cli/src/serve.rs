@@ -28,6 +28,9 @@ const FIRST: Duration = Duration::from_secs(3);
 /// The time between two checks for new incidents.
 const LOOK: Duration = Duration::from_millis(500);
 
+/// Spaces that the first line names.
+const NAMED: usize = 20;
+
 /// The reader of a node's standard output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Reader {
@@ -63,7 +66,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
     }
     let mut socket = Socket::open(data)?;
     if reader == Reader::Person {
-        print(&greeting(&node.spaces().iter().map(Space::name).collect::<Vec<_>>()));
+        print(&greeting(&node.list_spaces().iter().map(|space| space.name.as_str()).collect::<Vec<_>>()));
     }
     let listens = Notify::new();
     tokio::select! {
@@ -116,6 +119,9 @@ fn builder(data: &Path, options: &Serve) -> Result<Builder, Failure> {
     let mut builder = Node::builder(data).mdns(!no_mdns).hub(true).relay(!no_relay).listen(listen);
     if let Some(devices) = connections {
         builder = builder.connections(*devices);
+    }
+    if let Some(spaces) = options.awake {
+        builder = builder.awake(spaces);
     }
     for address in announce {
         builder = builder.announce(address.clone());
@@ -181,7 +187,7 @@ fn greeting(spaces: &[&str]) -> String {
             .to_owned(),
         [first, ..] => format!(
             "It syncs {}: `rejoin status` shows the progress, and `rejoin ticket {first}` invites other devices",
-            spaces.join(", ")
+            if spaces.len() > NAMED { format!("{} spaces", spaces.len()) } else { spaces.join(", ") }
         ),
     };
     format!("The node runs until Ctrl-C. {next}. Run these in another terminal.")
@@ -220,10 +226,12 @@ fn in_words(event: &Value) -> String {
 async fn tell_incidents(node: &Node, listens: &Notify, reader: Reader) {
     // The timeout covers a node that cannot listen.
     let _ = tokio::time::timeout(FIRST, listens.notified()).await;
-    let mut told: BTreeMap<String, u64> = BTreeMap::new();
+    let mut told = BTreeMap::new();
     loop {
-        for space in node.spaces() {
-            let seen = told.entry(space.id().to_string()).or_default();
+        // A space that has slept numbers its incidents from 0 again.
+        let mut before = std::mem::take(&mut told);
+        for space in node.open_spaces() {
+            let seen: &mut u64 = told.entry(space.id()).or_insert(before.remove(&space.id()).unwrap_or(0));
             // A space that has been shut down has no incidents.
             for Incident { number, what } in space.incidents().get().unwrap_or_default() {
                 if number >= *seen {

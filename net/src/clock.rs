@@ -26,7 +26,7 @@ impl Clock {
 }
 
 /// Milliseconds since 1970; 0 for a clock before that.
-pub(crate) fn wall_ms() -> u64 {
+pub fn wall_ms() -> u64 {
     SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_or(0, millis)
 }
 

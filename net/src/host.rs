@@ -18,6 +18,8 @@ pub use runtime::time::{Instant, sleep, timeout};
 use tokio as runtime;
 use tokio::sync::{mpsc, oneshot};
 
+pub use crate::clock::wall_ms;
+
 /// A background task that is aborted when this handle is dropped.
 #[must_use = "it ends when this is dropped"]
 #[derive(Debug)]

@@ -1,11 +1,12 @@
 //! Creates, verifies and restores backups of spaces.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use rejoin_core::SpaceId;
 use rejoin_core::image::{About, Fact};
 use rejoin_core::row::{Kind, expiry};
+use rejoin_core::store::StoreError;
 use rejoin_net::backup::{self, Progress, Saved, Subject};
 use rejoin_net::store::{FreshStore, OpenOptions};
 
@@ -66,6 +67,41 @@ impl Node {
         backup(spaces, path.as_ref(), true, progress).await
     }
 
+    /// Like [`Node::backup`] for all spaces. It wakes [sleeping](crate::Builder::awake) ones one at a time.
+    ///
+    /// With `may_shrink`, it also replaces a backup that holds much more.
+    ///
+    /// # Errors
+    /// Also fails if a space cannot be opened, so that the backup never omits one.
+    pub async fn backup_all(
+        &self,
+        path: impl AsRef<Path>,
+        may_shrink: bool,
+        mut progress: impl FnMut(Progress) + Send + 'static,
+    ) -> Result<Vec<Saved>> {
+        self.check_open()?;
+        let (node, path) = (self.clone(), path.as_ref().to_owned());
+        blocking(move || {
+            node.unusable().first().map(|(id, _)| node.space_by_id(id)).transpose()?;
+            if !may_shrink {
+                check_shrinking(&path, |id| match node.listed(id) {
+                    Some(listed) if listed.root.is_none() => Ok(node.space_by_id(id)?.status()?.rows),
+                    listed => Ok(listed.map_or(0, |listed| listed.rows)),
+                })?;
+            }
+            let mut failed = None;
+            let mut subjects = node.each_space().map(|(id, space)| {
+                space
+                    .and_then(|space| subject(&space))
+                    .map_err(|error| (id, StoreError::Io(failed.insert(error).to_string())))
+            });
+            let saved = backup::write_each(&path, &mut subjects, &mut progress);
+            drop(subjects);
+            failed.map_or_else(|| Ok(saved?), Err)
+        })
+        .await
+    }
+
     /// Restores spaces from a backup into new files.
     ///
     /// The whole backup is verified first. If a space already exists on this device, the call fails and leaves it
@@ -82,6 +118,17 @@ impl Node {
         what: Restore,
         progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<Vec<(Space, Saved)>> {
+        self.restore_each(path, what, progress, |space, saved| (space, saved)).await
+    }
+
+    /// Like [`Node::restore`], and passes each space through `each`. A space that it drops can [sleep](crate::Builder::awake).
+    pub async fn restore_each<T>(
+        &self,
+        path: impl AsRef<Path>,
+        what: Restore,
+        progress: impl FnMut(Progress) + Send + 'static,
+        mut each: impl FnMut(Space, Saved) -> T,
+    ) -> Result<Vec<T>> {
         self.check_open()?;
         let path = path.as_ref().to_owned();
         let saved = verify_backup(&path, |_| {}).await?;
@@ -104,7 +151,11 @@ impl Node {
             store.put_in_place()?;
             restored.push(saved);
         }
-        restored.into_iter().map(|saved| Ok((self.open_file(saved.about.space)?, saved))).collect()
+        let open = |saved: Saved| {
+            self.make_room();
+            Ok(each(self.open_file(saved.about.space)?, saved))
+        };
+        restored.into_iter().map(open).collect()
     }
 
     /// Chooses the file path and the local name of each selected space.
@@ -125,7 +176,7 @@ impl Node {
             wanted.iter().try_for_each(|about| self.check_name(&about.space, name))?;
         }
         let mut places = BTreeMap::new();
-        let mut names = Vec::new();
+        let mut names = BTreeSet::new();
         for about in wanted {
             let path = directory.file(&about.space);
             let is_here = path.exists() || self.here(&about.space).is_some();
@@ -133,8 +184,8 @@ impl Node {
                 return Err(Error::SpaceHere { space: about.space, path });
             }
             let wanted = what.name.clone().unwrap_or_else(|| name(about));
-            let name = self.free_name(&about.space, &wanted, &names);
-            names.push(name.clone());
+            let name = self.free_name(&about.space, &wanted, &|name| names.contains(name));
+            names.insert(name.clone());
             places.insert(about.space, (path, name));
         }
         Ok(places)
@@ -156,25 +207,29 @@ async fn backup(
     may_shrink: bool,
     mut progress: impl FnMut(Progress) + Send + 'static,
 ) -> Result<Vec<Saved>> {
-    let subject = |space: &Space| {
-        let kept = [fact::NAME, fact::GENESIS, fact::PEERS, fact::MEMBERS, fact::SALVAGED];
-        let value = |name: &'static str| Ok(space.0.facts.get(name)?.map(|value| (name.to_owned(), value)));
-        let facts = kept.into_iter().filter_map(|name| value(name).transpose());
-        Ok(Subject { replica: space.replica().clone(), facts: facts.collect::<Result<Vec<Fact>>>()? })
-    };
     let subjects = spaces.iter().map(subject).collect::<Result<Vec<_>>>()?;
     let path = path.to_owned();
     blocking(move || {
         if !may_shrink {
-            check_shrinking(&path, &subjects)?;
+            check_shrinking(&path, |id| {
+                let subject = subjects.iter().find(|subject| subject.replica.space() == *id);
+                Ok(subject.map(|subject| subject.replica.moment()).transpose()?.map_or(0, |(_, rows)| rows))
+            })?;
         }
         Ok(backup::write(&path, &subjects, &mut progress)?)
     })
     .await
 }
 
-/// Fails if the backup at a path holds much more of a space than the subjects do.
-fn check_shrinking(path: &Path, subjects: &[Subject]) -> Result<()> {
+fn subject(space: &Space) -> Result<Subject> {
+    let kept = [fact::NAME, fact::GENESIS, fact::PEERS, fact::MEMBERS, fact::SALVAGED];
+    let value = |name: &'static str| Ok(space.0.facts.get(name)?.map(|value| (name.to_owned(), value)));
+    let facts = kept.into_iter().filter_map(|name| value(name).transpose());
+    Ok(Subject { replica: space.replica().clone(), facts: facts.collect::<Result<Vec<Fact>>>()? })
+}
+
+/// Fails if the backup at a path holds much more of a space than the new one will.
+fn check_shrinking(path: &Path, new_rows: impl Fn(&SpaceId) -> Result<u64>) -> Result<()> {
     if !path.is_file() {
         return Ok(());
     }
@@ -190,8 +245,7 @@ fn check_shrinking(path: &Path, subjects: &[Subject]) -> Result<()> {
         *old.entry(space).or_default() += u64::from(counts);
     });
     for (space, before) in old {
-        let subject = subjects.iter().find(|subject| subject.replica.space() == space);
-        let now = subject.map(|subject| subject.replica.moment()).transpose()?.map_or(0, |(_, rows)| rows);
+        let now = new_rows(&space)?;
         if now * 2 < before && (now == 0 || before - now >= 10) {
             let saved = backup::verify(path, &mut |_| {}).unwrap_or_default();
             let name = saved.iter().find(|saved| saved.about.space == space).map(name_in);

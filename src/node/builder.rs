@@ -37,6 +37,10 @@ pub struct Builder {
     pub(super) on_demand: bool,
     #[cfg(not(target_family = "wasm"))]
     pub(super) through: Option<bool>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) awake: Option<usize>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) sleep_after: Duration,
     pub(super) carried: Option<Network>,
     pub(super) shelf: Option<HostStorage>,
     pub(super) offline: bool,
@@ -72,6 +76,28 @@ impl Builder {
     #[must_use]
     pub const fn on_demand(mut self, on_demand: bool) -> Self {
         self.on_demand = on_demand;
+        self
+    }
+
+    /// Lets unused spaces sleep, and keeps at most this many of them open. For a hub with very many spaces.
+    ///
+    /// A sleeping space has no open file and little memory. It wakes when a device asks for it, when the app
+    /// [looks it up](Node::space_named), or when its expired rows are due. Spaces that are in use do not count against the limit:
+    /// those with a connected device, and those of which the app holds a handle, a watch, a feed or a snapshot.
+    ///
+    /// By default no space sleeps. A node without a data directory ignores this setting.
+    #[cfg(not(target_family = "wasm"))]
+    #[must_use]
+    pub const fn awake(mut self, spaces: usize) -> Self {
+        self.awake = Some(spaces);
+        self
+    }
+
+    /// Sets how long after its last use a space [falls asleep](Self::awake). The default is 60 seconds.
+    #[cfg(not(target_family = "wasm"))]
+    #[must_use]
+    pub const fn sleep_after(mut self, time: Duration) -> Self {
+        self.sleep_after = time;
         self
     }
 
@@ -311,13 +337,13 @@ impl Builder {
             (_, Some(keys)) => keys.clone(),
             (_, None) => Keys::random()?,
         };
+        #[cfg(not(target_family = "wasm"))]
+        let (stores, files) = super::files::survey(&self, directory.as_ref(), &keys.peer())?;
         let network = self.network(&keys, directory.as_ref()).await?;
         #[cfg(not(target_family = "wasm"))]
         if let (Some(directory), Some(network), None) = (&directory, &network, &self.carried) {
             directory.watch_ports(network);
         }
-        #[cfg(not(target_family = "wasm"))]
-        let files = directory.as_ref().map(Directory::spaces).transpose()?.unwrap_or_default();
         let kept = self.shelf.as_ref().map(HostStorage::spaces).unwrap_or_default();
         let inner = Inner {
             dormant: AtomicBool::new(self.dormant),
@@ -330,7 +356,7 @@ impl Builder {
             spaces: Mutex::default(),
             opening: Mutex::default(),
             #[cfg(not(target_family = "wasm"))]
-            unopened: Mutex::default(),
+            stores,
             #[cfg(not(target_family = "wasm"))]
             reach: Default::default(),
         };
@@ -342,7 +368,12 @@ impl Builder {
             }
         }
         #[cfg(not(target_family = "wasm"))]
-        node.add_files(files);
+        {
+            node.begin_sleeping();
+            for id in files {
+                node.add_file(id);
+            }
+        }
         #[cfg(not(target_family = "wasm"))]
         node.begin_reach();
         Ok(node)

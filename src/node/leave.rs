@@ -91,6 +91,8 @@ impl Node {
             // Ignore a failed save: the data is deleted anyway.
             let _ = space.close().await;
             let _turn = node.opening();
+            #[cfg(not(target_family = "wasm"))]
+            node.0.stores.catalog().remove(&id);
             node.spaces_lock().remove(&id);
             if let Some(shelf) = &node.0.settings.shelf {
                 shelf.forget(&id);

@@ -41,7 +41,11 @@ impl Node {
     /// be one whose name is unreadable.
     pub fn space_named(&self, name: &str) -> Result<Space> {
         match self.id_named(name).or_else(|| self.unusable_named(None)) {
-            Some(id) => self.space_by_id(&id),
+            Some(id) => match self.space_by_id(&id)? {
+                // The label of a sleeping space was outdated. Opening has corrected its name.
+                space if space.name() != name && self.id_named(name) != Some(id) => self.space_named(name),
+                space => Ok(space),
+            },
             None => self.check_open().and(Err(Error::NoSuchSpace(name.to_owned()))),
         }
     }
@@ -60,19 +64,22 @@ impl Node {
     /// Looks an id up without building an error message. In a page, formatting one can load more of the module.
     pub(super) fn find(&self, id: &SpaceId) -> Option<std::result::Result<Space, Unusable>> {
         #[cfg(not(target_family = "wasm"))]
-        self.open_where(|other, _| other == id);
+        return self.wake_space(id);
+        #[cfg(target_family = "wasm")]
         self.spaces_lock().get(id).cloned()
     }
 
     /// Returns the ids of all spaces of this device, including unusable ones. Opens none of them.
     pub fn space_ids(&self) -> Vec<SpaceId> {
+        let ids: Vec<SpaceId> = self.spaces_lock().keys().copied().collect();
         #[cfg(not(target_family = "wasm"))]
-        let unopened = self.unopened();
-        let spaces = self.spaces_lock();
-        let ids = spaces.keys().copied();
-        #[cfg(not(target_family = "wasm"))]
-        let ids = ids.chain(unopened.iter().map(|(id, _)| *id));
-        ids.collect()
+        let ids = {
+            let mut ids = [&ids[..], &self.0.stores.catalog().ids()].concat();
+            ids.sort_unstable();
+            ids.dedup();
+            ids
+        };
+        ids
     }
 
     /// Finds a space by its name, or by at least eight characters of its id.
@@ -83,10 +90,10 @@ impl Node {
         self.check_open()?;
         let is_meant = |id: &SpaceId| name.len() >= 8 && id.to_string().starts_with(name);
         let by_id = || self.space_ids().into_iter().filter(is_meant).find_map(|id| self.here(&id));
-        self.space_named(name).ok().or_else(by_id).ok_or_else(|| Error::UnknownSpace {
-            asked: name.to_owned(),
-            here: self.spaces().iter().map(|space| space.name().to_owned()).collect(),
-        })
+        self.space_named(name)
+            .ok()
+            .or_else(by_id)
+            .ok_or_else(|| Error::UnknownSpace { asked: name.to_owned(), here: self.names() })
     }
 
     /// Renames a space on this device. Its handles stay valid and show the new name. Other devices keep their names.
@@ -101,11 +108,21 @@ impl Node {
             if space.name() != name {
                 node.check_name(&id, &name)?;
                 space.0.facts.set(fact::NAME, name.as_bytes())?;
+                #[cfg(not(target_family = "wasm"))]
+                node.0.stores.catalog().rename(id, &name);
                 space.0.name.set(name);
             }
             Ok(())
         })
         .await
+    }
+
+    /// The names of the usable spaces, for an error message.
+    pub(super) fn names(&self) -> Vec<String> {
+        #[cfg(not(target_family = "wasm"))]
+        return self.list_spaces().into_iter().map(|listed| listed.name).collect();
+        #[cfg(target_family = "wasm")]
+        self.spaces().iter().map(|space| space.name().to_owned()).collect()
     }
 
     pub(super) fn mark_unusable(&self, id: SpaceId, name: Option<Vec<u8>>, cause: Error) {
@@ -125,11 +142,16 @@ impl Node {
         }
     }
 
-    /// The wanted name, with a number if it is taken or `reserved`.
-    pub(super) fn free_name(&self, space: &SpaceId, wanted: &str, reserved: &[String]) -> String {
+    /// The wanted name, with a number if it is taken or reserved.
+    pub(super) fn free_name(
+        &self,
+        space: &SpaceId,
+        wanted: &str,
+        is_reserved: &dyn Fn(&str) -> bool,
+    ) -> String {
         let base = if check_form(wanted).is_ok() { wanted.to_owned() } else { format!("{space:?}") };
         let (mut name, mut number) = (base.clone(), 2);
-        while self.id_named(&name).is_some_and(|id| id != *space) || reserved.contains(&name) {
+        while self.id_named(&name).is_some_and(|id| id != *space) || is_reserved(&name) {
             name = format!("{base}-{number}");
             number += 1;
         }
@@ -138,8 +160,8 @@ impl Node {
 
     fn id_named(&self, name: &str) -> Option<SpaceId> {
         #[cfg(not(target_family = "wasm"))]
-        if let Some((id, _)) = self.unopened().iter().find(|(_, other)| other == name) {
-            return Some(*id);
+        if let found @ Some(_) = self.0.stores.catalog().named(name) {
+            return found;
         }
         let open = self.spaces_lock().values().flatten().find(|space| space.name() == name).map(Space::id);
         open.or_else(|| self.unusable_named(Some(name)))

@@ -4,13 +4,17 @@
 mod backup;
 mod beside;
 mod builder;
+#[cfg(not(target_family = "wasm"))]
+mod catalog;
 mod closed;
+#[cfg(not(target_family = "wasm"))]
+mod files;
 mod leave;
+#[cfg(not(target_family = "wasm"))]
+mod listing;
 mod lookup;
 #[cfg(not(target_family = "wasm"))]
 mod metrics;
-#[cfg(not(target_family = "wasm"))]
-mod on_demand;
 mod pause;
 #[cfg(feature = "libp2p")]
 mod ports;
@@ -22,6 +26,10 @@ mod quarantine;
 mod reach;
 #[cfg(not(target_family = "wasm"))]
 mod salvage;
+#[cfg(not(target_family = "wasm"))]
+mod sleep;
+#[cfg(not(target_family = "wasm"))]
+mod waking;
 
 #[cfg(not(target_family = "wasm"))]
 use std::path::Path;
@@ -52,6 +60,8 @@ use crate::{Error, Quarantined, Result, Space, Ticket};
 #[cfg(not(target_family = "wasm"))]
 pub use backup::{Restore, name_in, verify_backup};
 pub use builder::Builder;
+#[cfg(not(target_family = "wasm"))]
+pub use listing::{Asleep, Listed};
 use lookup::Unusable;
 #[cfg(not(target_family = "wasm"))]
 pub use salvage::{Salvage, Salvaged};
@@ -74,13 +84,13 @@ struct Inner {
     dormant: AtomicBool,
     /// Set when [`Node::close`] begins.
     closed: AtomicBool,
-    /// An unusable file affects only its own space.
+    /// The open spaces. An unusable file affects only its own space.
     spaces: Mutex<LiteMap<SpaceId, Result<Space, Unusable>>>,
     /// Held while a caller checks for a space and opens it.
     opening: Mutex<()>,
-    /// Spaces that are opened [on demand](Builder::on_demand), with their names.
+    /// All spaces, including those that sleep or are opened [on demand](Builder::on_demand).
     #[cfg(not(target_family = "wasm"))]
-    unopened: Mutex<Vec<(SpaceId, String)>>,
+    stores: waking::Stores,
     /// Publishes and dials relayed addresses.
     #[cfg(not(target_family = "wasm"))]
     reach: std::sync::OnceLock<rejoin_net::host::Task>,
@@ -142,6 +152,10 @@ impl Node {
             on_demand: false,
             #[cfg(not(target_family = "wasm"))]
             through: None,
+            #[cfg(not(target_family = "wasm"))]
+            awake: None,
+            #[cfg(not(target_family = "wasm"))]
+            sleep_after: Duration::from_secs(60),
             carried: None,
             shelf: None,
             offline: false,
@@ -218,7 +232,7 @@ impl Node {
     /// is already on this device keeps its data.
     pub async fn join(&self, ticket: &Ticket) -> Result<Space> {
         loop {
-            match self.join_as(ticket, &self.free_name(&ticket.space(), ticket.name(), &[])).await {
+            match self.join_as(ticket, &self.free_name(&ticket.space(), ticket.name(), &|_| false)).await {
                 // A concurrent call took the name first.
                 Err(Error::NameTaken(_)) => {}
                 joined => return joined,
@@ -264,7 +278,9 @@ impl Node {
         self.check_open()?;
         self.0.dormant.store(false, Ordering::SeqCst);
         let mut outcome = Ok(());
-        for space in self.spaces() {
+        #[cfg(not(target_family = "wasm"))]
+        self.keep_peers_of_sleepers();
+        for space in self.open_spaces() {
             space.replica().wake();
             // Report the first failure, and still wake the other spaces.
             outcome = outcome.and(self.keep(&space));
@@ -277,13 +293,15 @@ impl Node {
     }
 
     /// Returns the usable spaces of this device, ordered by name.
+    ///
+    /// It wakes all that [sleep](Builder::awake). [`Node::list_spaces`] and [`Node::each_space`] do not.
     pub fn spaces(&self) -> Vec<Space> {
         #[cfg(not(target_family = "wasm"))]
-        self.open_where(|_, _| true);
+        let _awake: Vec<_> = self.each_space().collect();
         self.open_spaces()
     }
 
-    /// Returns the spaces that are already open. That is all of them, unless spaces are opened on demand.
+    /// Returns the spaces that are already open. That is all of them, unless spaces sleep or are opened on demand.
     pub fn open_spaces(&self) -> Vec<Space> {
         let mut spaces: Vec<Space> =
             self.spaces_lock().values().filter_map(|space| space.as_ref().ok().cloned()).collect();
@@ -352,11 +370,15 @@ impl Node {
         // Waits for a space that is being created, so that it is closed below.
         drop(self.opening());
         #[cfg(not(target_family = "wasm"))]
-        self.unopened().clear();
+        self.0.stores.settle();
         let mut outcome = Ok(());
         for space in self.open_spaces() {
             // Report the first failure, and still close the other spaces.
-            match space.close().await {
+            #[cfg(not(target_family = "wasm"))]
+            let closed = self.close_space(&space).await;
+            #[cfg(target_family = "wasm")]
+            let closed = space.close().await;
+            match closed {
                 // A concurrent or cancelled call has closed it.
                 Err(error @ Error::Store(_)) if error.is_node_closed() => {}
                 closed => outcome = outcome.and(closed),
@@ -365,6 +387,8 @@ impl Node {
         if let Some(network) = &self.0.network {
             network.leave_all().await;
         }
+        #[cfg(not(target_family = "wasm"))]
+        self.0.stores.catalog().clear();
         self.spaces_lock().clear();
         #[cfg(not(target_family = "wasm"))]
         if let Some(directory) = &self.0.directory {
@@ -397,6 +421,8 @@ impl Node {
         }
         self.check_open()?;
         self.check_name(&id, name)?;
+        #[cfg(not(target_family = "wasm"))]
+        self.make_room();
         let known = [&[(fact::NAME, name.as_bytes())], known].concat();
         #[cfg(not(target_family = "wasm"))]
         if let Some(directory) = self.0.directory.as_ref().filter(|directory| !directory.file(&id).exists()) {
@@ -486,6 +512,8 @@ impl Node {
             workflow: Default::default(),
         }));
         self.spaces_lock().insert(id, Ok(space.clone()));
+        #[cfg(not(target_family = "wasm"))]
+        self.0.stores.catalog().on_open(id, space.name());
         // The node may have been woken while the space was opening.
         if !self.is_dormant() {
             space.replica().wake();

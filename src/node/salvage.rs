@@ -103,10 +103,7 @@ impl Node {
             Ok((remains, id, name))
         })
         .await?;
-        let unknown = || Error::UnknownSpace {
-            asked: id.to_string(),
-            here: self.spaces().iter().map(|space| space.name().to_owned()).collect(),
-        };
+        let unknown = || Error::UnknownSpace { asked: id.to_string(), here: self.names() };
         let space = self.here(&id).ok_or_else(unknown)?;
         let heard = space.status()?.peers.iter().any(|peer| peer.proven_at.is_some());
         if !heard && !what.alone {

@@ -8,6 +8,7 @@
 //! | `webrtc.pem` | the WebRTC certificate and its key, in builds with WebRTC |
 //! | `spaces/ID.redb` | the data and the local name of one space |
 //! | `labels/ID` | a copy of its name and its peers, in case that file is destroyed |
+//! | `spaces.index` | a cache of names and roots, if spaces sleep |
 //! | `quarantine/ID-N.redb` | damaged files of spaces, unchanged |
 //! | `rejoin.sock` | the command socket of a running node |
 
@@ -35,6 +36,7 @@ const CHECK: &str = "device.check";
 #[cfg(any(unix, feature = "webrtc"))]
 const WEBRTC: &str = "webrtc.pem";
 const SPACES: &str = "spaces";
+const INDEX: &str = "spaces.index";
 const LABELS: &str = "labels";
 const QUARANTINE: &str = "quarantine";
 const EXTENSION: &str = "redb";
@@ -54,22 +56,25 @@ impl Directory {
         private::create_folder(&spaces).map_err(|error| Error::Io { path: spaces, error })?;
         let lock = NodeLock::take(path).await?;
         #[cfg(unix)]
-        private::tighten(path, &["lock", "rejoin.sock", KEY, CHECK, WEBRTC, SPACES, LABELS, QUARANTINE]);
+        private::tighten(
+            path,
+            &["lock", "rejoin.sock", KEY, CHECK, WEBRTC, SPACES, INDEX, LABELS, QUARANTINE],
+        );
         Ok(Self { path: path.to_owned(), lock: Mutex::new(Some(lock)), key_file: Mutex::default() })
     }
 
     /// Reads the device key. A new or different key is accepted only while there is no space, or with `accepts`.
     pub(crate) fn keys(&self, passphrase: Option<&Passphrase>, accepts: bool) -> Result<Keys> {
         let (path, check) = (self.path.join(KEY), self.path.join(CHECK));
-        let accepts = accepts || self.spaces()?.is_empty();
-        if !accepts && path.try_exists().is_ok_and(|exists| !exists) {
+        let accepts = || Ok::<_, Error>(accepts || self.spaces()?.is_empty());
+        if path.try_exists().is_ok_and(|exists| !exists) && !accepts()? {
             return Err(Error::KeyLost { path, is_missing: true });
         }
         let keys = Keys::open(&path, passphrase)?;
         let public = keys.device().device();
         match fs::read_to_string(&check).ok().and_then(|text| parse_hex(text.trim())) {
             Some(stored) if stored == public.0 => {}
-            Some(_) if !accepts => return Err(Error::KeyLost { path, is_missing: false }),
+            Some(_) if !accepts()? => return Err(Error::KeyLost { path, is_missing: false }),
             // Release 0.1.0 wrote no checksum. After a full disk or a power cut, the next opening writes it.
             _ => drop(private::write(&check, &format!("{public}\n"))),
         }
@@ -154,6 +159,19 @@ impl Directory {
     /// The name of a space, read without a write to its file.
     pub(crate) fn name_of(&self, space: &SpaceId) -> Option<String> {
         String::from_utf8(Remains::open(&self.file(space)).ok()?.host(fact::NAME.as_bytes())?).ok()
+    }
+
+    /// The name in the label of a space. It is much faster to read than the store, and may be outdated.
+    pub(crate) fn labelled_name(&self, space: &SpaceId) -> Option<String> {
+        String::from_utf8(self.label(space).get(fact::NAME)?).ok()
+    }
+
+    pub(crate) fn index(&self) -> PathBuf {
+        Self::index_in(&self.path)
+    }
+
+    pub(crate) fn index_in(directory: &Path) -> PathBuf {
+        directory.join(INDEX)
     }
 
     /// A fact of a space whose store cannot be opened. The label comes first, because a damaged store may return wrong bytes.

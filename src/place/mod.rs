@@ -5,6 +5,8 @@ mod directory;
 pub(crate) mod fact;
 mod host_storage;
 #[cfg(not(target_family = "wasm"))]
+mod index;
+#[cfg(not(target_family = "wasm"))]
 mod label;
 #[cfg(not(target_family = "wasm"))]
 mod lock;
@@ -25,6 +27,8 @@ use rejoin_net::store::Writer;
 pub(crate) use directory::Directory;
 pub(crate) use host_storage::HostStorage;
 pub use host_storage::{Kept, Shelf};
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use index::{Index, Record, Stamp};
 
 /// WebAssembly has no data directories.
 #[cfg(target_family = "wasm")]

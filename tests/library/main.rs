@@ -27,6 +27,7 @@ mod reopening;
 mod sagas;
 mod services;
 mod shelf;
+mod sleeping;
 mod tables;
 mod testing;
 mod traces;

@@ -61,6 +61,7 @@ Run for long
     sim -- ARGS         the optimised simulator, for example: sim -- run --schedules 1000
     lab                 real processes: ten partitions, fifty kills, 100,000 rows, twenty interrupted bulk syncs
     scale               optimised: the cost of a write in meshes of 5 to 40 nodes, and 1,000 devices at a hub
+    asleep              optimised: a hub with 100,000 sleeping spaces; needs 10 GB in the temporary folder
     fuzz [--seconds N] [TARGET]
                         one fuzz target or all, each for N seconds (60); needs nightly Rust and cargo-fuzz
     bench               measure rejoin beside its peers, into docs/benchmarks.md; --resume FILE continues a run.
@@ -77,6 +78,10 @@ Show
 const LAB: &str = "REJOIN_LAB_PARTITIONS=10 REJOIN_LAB_SECONDS=30 REJOIN_LAB_KILLS=50 REJOIN_LAB_ROWS=100000 \
      REJOIN_LAB_CHANGES=1000 REJOIN_LAB_INTERRUPTIONS=20 REJOIN_LAB_STREAMED=1000000 \
      cargo test --test lab -- --nocapture --test-threads 1";
+
+/// A hub with very many sleeping spaces, with the optimised command.
+const ASLEEP: &str = "REJOIN_LAB_ASLEEP=100000 REJOIN_LAB_WOKEN=1000 REJOIN_LAB_AWAKE=500 REJOIN_LAB_STRANGER_SECONDS=30 \
+     cargo test --release -p rejoin-cli --test lab -- --nocapture a_hub_opens_only";
 
 /// Meshes and hubs at full size, with the optimised command.
 fn scale(top: &Path) -> Result<(), String> {
@@ -104,6 +109,7 @@ fn main() -> ExitCode {
             with_cache(|top| Line::parse(soak::SIMULATOR).arguments(rest).become_it(top))
         }
         ["lab"] => with_cache(|top| command::run(top, LAB)),
+        ["asleep"] => with_cache(|top| command::run(top, ASLEEP)),
         ["scale"] => with_cache(scale),
         ["soak"] => with_cache(soak::all_cases),
         ["dist"] => with_cache(dist::run),

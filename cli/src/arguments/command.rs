@@ -389,6 +389,9 @@ pub(crate) struct Serve {
     /// The limit of connected devices. Further devices take turns. The default depends on memory and the limit of open files.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) connections: Option<u32>,
+    /// Let unused spaces sleep, and keep at most N of them open. For a hub with very many spaces; try 500.
+    #[arg(long, value_name = "N")]
+    pub(crate) awake: Option<usize>,
     /// Do not look for peers on the local network.
     #[arg(long)]
     pub(crate) no_mdns: bool,

@@ -2,6 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use rejoin::core::SpaceId;
+use rejoin::core::id::parse_hex;
 use rejoin::{Error, Node, Restore, Salvage, Salvaged, Saved, Space, verify_backup};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -23,22 +25,27 @@ pub(super) async fn backup(
     let file = PathBuf::from(absolute(file)?);
     let spaces = match space {
         Some(space) => vec![resolve::space(node, space)?],
-        None => all(node)?,
+        None => check_all(node).map(|()| resolve::awake(node))?,
     };
     let (tell, told) = watch::channel(None);
     let progress = move |now: rejoin::Progress| _ = tell.send_replace(Some((now.done, now.of)));
     let work = async {
-        if *force {
+        if space.is_none() {
+            node.backup_all(&file, *force, progress).await
+        } else if *force {
             node.backup_replacing(&spaces, &file, progress).await
         } else {
             node.backup(&spaces, &file, progress).await
         }
     };
     for aside in node.quarantined().iter().map(|file| file.display().to_string()) {
-        for space in spaces.iter().filter(|space| aside.contains(&space.id().to_string())) {
+        let id =
+            Path::new(&aside).file_name().and_then(|name| parse_hex(name.to_str()?.get(..64)?)).map(SpaceId);
+        let id = id.filter(|id| space.is_none() || spaces[0].id() == *id);
+        if let Some(damaged) = id.and_then(|id| node.listed(&id)) {
             answer.note(format!(
                 "{} was damaged and may lack rows: try `rejoin salvage {aside}`, or `restore --into-space` with an older backup",
-                space.name()
+                damaged.name
             ));
         }
     }
@@ -58,17 +65,15 @@ pub(super) async fn backup(
     Ok(())
 }
 
-/// Returns all spaces. Fails if one is unusable, so that a full backup never omits a space silently.
-fn all(node: &Node) -> Result<Vec<Space>, Failure> {
+/// Fails if there is no space or if one is unusable, so that a full backup never omits a space silently.
+fn check_all(node: &Node) -> Result<(), Failure> {
     if let Some((id, why)) = node.unusable().first() {
         let words = format!("the space {id} cannot be used: {why}; name the spaces to save, one by one");
         return Err(Failure { words, ..Failure::from(why.as_ref()) });
     }
-    match node.spaces() {
-        spaces if spaces.is_empty() => {
-            Err(Failure::other("there is no space yet: create one with `rejoin new NAME`".into()))
-        }
-        spaces => Ok(spaces),
+    match node.space_count() {
+        0 => Err(Failure::other("there is no space yet: create one with `rejoin new NAME`".into())),
+        _ => Ok(()),
     }
 }
 
@@ -81,15 +86,17 @@ pub(super) async fn restore(
     let file = PathBuf::from(absolute(&asked.file)?);
     let what = Restore { only: asked.space.clone(), name: asked.name.clone() };
     let (tell, told) = watch::channel(None);
-    let work = node.restore(file, what, move |now| _ = tell.send_replace(Some((now.done, now.of))));
+    let progress = move |now: rejoin::Progress| _ = tell.send_replace(Some((now.done, now.of)));
+    let work = node
+        .restore_each(file, what, progress, |space, saved| (space.name().to_owned(), space.role(), saved));
     let spaces = with_progress(work, told, Unit::Bytes, answer).await?;
     let mut restored = Vec::new();
-    for (space, saved) in spaces {
-        if advises && space.role().is_none() {
-            answer.note(format!("this device is not a member of {}: put the saved device.key into the data directory, or get an invitation", space.name()));
+    for (name, role, saved) in spaces {
+        if advises && role.is_none() {
+            answer.note(format!("this device is not a member of {name}: put the saved device.key into the data directory, or get an invitation"));
         }
         let mut described = describe(&saved);
-        described["name"] = space.name().into();
+        described["name"] = name.into();
         described["retired"] = saved.about.replica.map(|old| old.to_string()).into();
         restored.push(described);
     }

@@ -11,8 +11,9 @@ use rejoin::{Author, Error, Multiaddr, Node, Space, What};
 use serde_json::json;
 
 use super::check::Check;
+use super::resolve::awake;
 use crate::answer::Answer;
-use crate::phrases::{count, span};
+use crate::phrases::{are, count, span};
 
 /// Larger stores are not verified, so that `doctor` does not take minutes.
 const ROWS: u64 = 200_000;
@@ -39,7 +40,7 @@ pub(super) fn lost_tries(space: &Space) -> Option<String> {
 
 pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
     let mut checks = Vec::new();
-    for space in node.spaces() {
+    for space in awake(node) {
         checks.push(store(&space).await);
         let name = space.name();
         checks.extend(lost_tries(&space).map(|found| {
@@ -69,6 +70,10 @@ pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
     for file in node.quarantined() {
         let fix = "after a sync, run `rejoin salvage FILE` to recover its unsynced changes";
         checks.push(Check::wrong("set aside", format!("{} was found damaged", file.display()), fix));
+    }
+    if let asleep @ 1.. = node.asleep().spaces as u64 {
+        let found = format!("{} asleep and not checked; run `rejoin verify` for that", are(asleep, "space"));
+        checks.push(Check::fine("sleeping spaces", found));
     }
     checks.push(clock(node));
     checks.push(addresses(node));
@@ -113,7 +118,7 @@ fn clock(node: &Node) -> Check {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.as_secs());
     // A store that cannot be read has a check of its own.
     let all: Vec<(Author, u64)> =
-        node.spaces().iter().flat_map(|space| latest(space).unwrap_or_default()).collect();
+        awake(node).iter().flat_map(|space| latest(space).unwrap_or_default()).collect();
     let ahead = all.iter().filter(|(_, millis)| millis.saturating_sub(CLOCK_AHEAD_MS) / 1000 > now);
     let ahead: Vec<String> = ahead
         .map(|(author, millis)| {
@@ -207,7 +212,7 @@ async fn peers(node: &Node) -> Check {
     };
     let mut known: Vec<Multiaddr> = Vec::new();
     let mut here = BTreeSet::new();
-    for space in node.spaces().into_iter().filter(|space| !space.is_left().unwrap_or(false)) {
+    for space in awake(node).into_iter().filter(|space| !space.is_left().unwrap_or(false)) {
         known.extend(space.known_peers().unwrap_or_default());
     }
     let mut kept = network.kept();
@@ -224,7 +229,7 @@ async fn peers(node: &Node) -> Check {
     let (mut capacity, is_proven) = (network.capacity(), |space: &Space| {
         space.status().is_ok_and(|it| it.peers.iter().any(|it| it.in_sync))
     });
-    if kept.borrow().iter().any(|it| it.connected) && !node.spaces().iter().any(is_proven) {
+    if kept.borrow().iter().any(|it| it.connected) && !awake(node).iter().any(is_proven) {
         let _ =
             tokio::time::timeout(NOTICE, capacity.wait_for(|capacity| !capacity.full_nodes.is_empty())).await;
     }
@@ -236,7 +241,7 @@ async fn peers(node: &Node) -> Check {
         );
     }
     let kept = kept.borrow().clone();
-    for space in node.spaces() {
+    for space in awake(node) {
         let peers = space.status().map(|status| status.peers).unwrap_or_default();
         here.extend(peers.into_iter().filter(|peer| peer.online).map(|peer| peer.peer));
     }

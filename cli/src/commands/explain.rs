@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::authors::{member_at, with_member};
 use super::data;
-use super::resolve::{self, target, value};
+use super::resolve::{self, awake, target, value};
 use crate::answer::Answer;
 use crate::arguments::Explain;
 use crate::failure::Failure;
@@ -135,7 +135,7 @@ fn stands(space: &Space, peer: &PeerId, standing: &Standing) -> Value {
 pub(super) fn diff(node: &Node, peer: &str, limit: usize, answer: &mut Answer<'_>) -> Result<(), Failure> {
     let id = named(node, peer)?;
     let mut told = Vec::new();
-    for space in node.spaces() {
+    for space in awake(node) {
         if let Some(difference) = space.difference(&id, limit)? {
             told.push(differs(&space, &id, difference, limit)?);
         }
@@ -195,14 +195,14 @@ fn named(node: &Node, word: &str) -> Result<PeerId, Failure> {
         return Ok(peer);
     }
     let mut met = Vec::new();
-    for space in node.spaces() {
+    for space in awake(node) {
         met.extend(space.status()?.peers.into_iter().map(|peer| peer.peer));
     }
     met.sort_unstable();
     met.dedup();
     let (begin, end) = word.split_once("..").unwrap_or(("", word));
     let is_meant = |peer: &&PeerId| {
-        let (id, spaces) = (peer.to_string(), node.spaces());
+        let (id, spaces) = (peer.to_string(), awake(node));
         let starts = |id: &str| word.len() >= NAMED_BY && id.starts_with(word);
         let mut members = spaces.iter().filter_map(|space| member_at(space, peer));
         members.any(|(member, _)| member.name == word || starts(&member.device.to_string()))

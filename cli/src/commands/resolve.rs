@@ -1,10 +1,15 @@
 //! Turns arguments into spaces, paths and values.
 
+use rejoin::core::SpaceId;
+use rejoin::core::id::parse_hex;
 use rejoin::{Error, Node, Space, Value};
 
 use crate::failure::Failure;
 use crate::input::json::Raw;
 use crate::input::{Mistake, Place};
+
+/// With more spaces than this, the error for an unknown name does not list them.
+const NAMED: usize = 100;
 
 /// Resolves `SPACE/PATH`.
 pub(super) fn target<'a>(node: &Node, target: &'a str) -> Result<(Space, &'a str), Failure> {
@@ -26,17 +31,31 @@ pub(super) fn space(node: &Node, name: &str) -> Result<Space, Failure> {
         Err(error @ (Error::NoSuchSpace(_) | Error::Unusable { name: None, .. })) => error,
         found => return Ok(found?),
     };
-    let mut ids = node.space_ids();
-    ids.retain(|id| name.len() >= 8 && id.to_string().starts_with(name));
+    let ids = match parse_hex(name) {
+        Some(id) if node.listed(&SpaceId(id)).is_some() => vec![SpaceId(id)],
+        _ => ids_starting(node, name),
+    };
     match (&ids[..], missing) {
         ([id], _) => Ok(node.space_by_id(id)?),
-        ([], Error::NoSuchSpace(asked)) => {
-            let here = node.spaces().iter().map(|space| space.name().to_owned()).collect();
+        ([], Error::NoSuchSpace(asked)) if node.space_count() <= NAMED => {
+            let here = node.list_spaces().into_iter().map(|space| space.name).collect();
             Err(Error::UnknownSpace { asked, here }.into())
         }
-        ([], unusable) => Err(unusable.into()),
+        ([], missing) => Err(missing.into()),
         _ => Err(Failure::other(format!("the ids of several spaces start with {name}: give more of the id"))),
     }
+}
+
+fn ids_starting(node: &Node, prefix: &str) -> Vec<SpaceId> {
+    let Some(first) = prefix.get(..8).and_then(parse_hex::<4>) else { return Vec::new() };
+    let mut ids = node.space_ids();
+    ids.retain(|id| id.0.starts_with(&first) && id.to_string().starts_with(prefix));
+    ids
+}
+
+/// The spaces that a report covers: all, or the awake ones if spaces sleep.
+pub(super) fn awake(node: &Node) -> Vec<Space> {
+    if node.sleeps() { node.open_spaces() } else { node.spaces() }
 }
 
 /// Parses a value: JSON, or a bare word as text. A whole number that is too large to store is text too.

@@ -3,13 +3,16 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rejoin::core::row::Kind;
-use rejoin::{Multiaddr, Node, Space, Ticket};
+use rejoin::{Listed, Multiaddr, Node, Space, Ticket};
 use serde_json::json;
 
 use super::resolve;
 use crate::answer::Answer;
 use crate::arguments::Command;
 use crate::failure::Failure;
+
+/// Spaces that `list` wakes because the index lacks them. Further ones are shown without figures.
+const WOKEN_FOR_LIST: usize = 64;
 
 pub(super) fn init(node: &Node, answer: &mut Answer<'_>) {
     answer.say(json!({ "id": node.id().to_string() }));
@@ -148,19 +151,25 @@ pub(super) async fn forget(
 }
 
 pub(super) fn list(node: &Node, answer: &mut Answer<'_>) {
-    let describe = |space: Space| {
-        let (name, id) = (space.name(), space.id().to_string());
-        match space.status() {
-            Ok(status) => {
-                json!({ "name": name, "id": id, "rows": status.rows, "root": status.root.to_string() })
-            }
-            // Its store has failed since it was opened. Still list the other spaces.
-            Err(error) => {
-                json!({ "name": name, "id": id, "rows": null, "root": null, "error": error.to_string() })
+    let mut may_wake = if node.sleeps() { WOKEN_FOR_LIST } else { usize::MAX };
+    let describe = |Listed { id, name, mut rows, mut root, is_awake, .. }| {
+        let mut error = None;
+        if root.is_none() && (is_awake || may_wake > 0) {
+            may_wake -= usize::from(!is_awake);
+            match node.space_by_id(&id).and_then(|space| space.status()) {
+                Ok(status) => (rows, root) = (status.rows, Some(status.root)),
+                // Its store has failed. Still list the other spaces.
+                Err(why) => error = Some(why.to_string()),
             }
         }
+        let (rows, root) = root.map(|root| (rows, root.to_string())).unzip();
+        let mut described = json!({ "name": name, "id": id.to_string(), "rows": rows, "root": root });
+        if let Some(error) = error {
+            described["error"] = error.into();
+        }
+        described
     };
-    answer.say(node.spaces().into_iter().map(describe).collect());
+    answer.say(node.list_spaces().into_iter().map(describe).collect());
 }
 
 pub(super) fn objects(node: &Node, space: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {

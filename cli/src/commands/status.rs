@@ -1,14 +1,14 @@
 //! Commands that report state: sync status, peers, presence, voters, services and store integrity.
 
 use rejoin::core::SpaceId;
-use rejoin::{Error, Node, Peer, PeerId, Service, Space, Status};
+use rejoin::{Asleep, Error, Node, Peer, PeerId, Service, Space, Status};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::authors::with_member;
 use super::confirm::settle;
 use super::progress::with_progress;
-use super::resolve;
+use super::resolve::{self, awake};
 use crate::answer::{Answer, Unit};
 use crate::arguments::Receipt;
 use crate::failure::{DAMAGED, Failure};
@@ -18,7 +18,7 @@ pub(super) fn status(node: &Node, answer: &mut Answer<'_>) {
     let mut unusable: Vec<Value> =
         node.unusable().into_iter().map(|(id, why)| without(id, why.to_string())).collect();
     let mut spaces = Vec::new();
-    for here in node.spaces() {
+    for here in awake(node) {
         match space(node, &here) {
             Ok(described) => spaces.push(described),
             // Its store has failed since it was opened.
@@ -31,6 +31,11 @@ pub(super) fn status(node: &Node, answer: &mut Answer<'_>) {
         "id": node.id().to_string(), "addresses": addresses, "spaces": spaces, "unusable": unusable,
         "quarantined": quarantined,
     });
+    if node.sleeps() {
+        let Asleep { spaces, unindexed, rows, unsynced, .. } = node.asleep();
+        described["asleep"] =
+            json!({ "spaces": spaces, "unindexed": unindexed, "rows": rows, "unsynced": unsynced });
+    }
     if let Some(capacity) = node.network().map(|network| network.capacity().borrow().clone()) {
         if capacity.waiting > 0 {
             described["full"] = json!({ "limit": capacity.limit, "waiting": capacity.waiting });
@@ -132,7 +137,7 @@ fn peer(node: &Node, space: &Space, peer: &Peer) -> Value {
 
 pub(super) fn peers(node: &Node, answer: &mut Answer<'_>) {
     let mut all = Vec::new();
-    for space in node.spaces() {
+    for space in awake(node) {
         // A space with a failed store has no peers. `status` reports the failure.
         for mut described in
             space.status().iter().flat_map(|status| &status.peers).map(|it| peer(node, &space, it))
@@ -173,20 +178,9 @@ pub(super) async fn verify(node: &Node, space: Option<&str>, answer: &mut Answer
         answer.note(super::doctor::KEY_CHANGED.join("; "));
         answer.bad_news(DAMAGED);
     }
-    let spaces = match space {
-        Some(space) => vec![resolve::space(node, space)?],
-        None => {
-            for (id, why) in node.unusable() {
-                // The code depends on the cause: a store of a newer version is not damaged.
-                answer.bad_news(Failure::from(why.as_ref()).code);
-                found.push(
-                    json!({ "name": null, "id": id.to_string(), "sound": false, "error": why.to_string() }),
-                );
-            }
-            node.spaces()
-        }
-    };
-    for space in spaces {
+    let one = space.map(|space| resolve::space(node, space)).transpose()?;
+    let all = space.is_none().then(|| node.each_space().filter_map(|(_, space)| space.ok()));
+    for space in one.into_iter().chain(all.into_iter().flatten()) {
         let (tell, told) = watch::channel(None);
         let work = space.verify_telling(move |done, of| _ = tell.send_replace(Some((done, of))));
         let outcome = with_progress(work, told, Unit::Rows, answer).await;
@@ -198,6 +192,13 @@ pub(super) async fn verify(node: &Node, space: Option<&str>, answer: &mut Answer
         let error = outcome.err().map(|error| error.to_string());
         found.push(json!({ "name": space.name(), "id": id, "sound": sound, "error": error }));
     }
+    // Only now, because a sleeping space shows its damage when it wakes.
+    let unusable = node.unusable().into_iter().filter(|_| space.is_none()).map(|(id, why)| {
+        // The code depends on the cause: a store of a newer version is not damaged.
+        answer.bad_news(Failure::from(why.as_ref()).code);
+        json!({ "name": null, "id": id.to_string(), "sound": false, "error": why.to_string() })
+    });
+    found.splice(..0, unusable);
     answer.say(found.into());
     Ok(())
 }

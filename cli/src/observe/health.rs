@@ -6,7 +6,7 @@ use rejoin::Node;
 pub(crate) fn obstacles(node: &Node) -> Vec<String> {
     let mut found: Vec<String> =
         node.unusable().iter().map(|(id, why)| format!("the space {id:?} cannot be used: {why}")).collect();
-    for space in node.spaces() {
+    for space in node.open_spaces() {
         if let Err(error) = space.status() {
             found.push(format!("the store of the space {:?} cannot be read: {error}", space.id()));
         }

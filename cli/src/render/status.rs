@@ -13,6 +13,7 @@ pub(super) fn status(value: &Value, look: Look) -> String {
     let runs = !items(&value["addresses"]).is_empty();
     let mut lines: Vec<String> =
         items(&value["spaces"]).iter().map(|space| sentence(space, runs, look)).collect();
+    lines.extend(asleep(&value["asleep"], look));
     for space in items(&value["unusable"]) {
         let words = format!("cannot be used: {}", look.visible(plain(&space["error"])));
         lines.push(format!("{}: {}", plain(&space["id"]), look.paint(Tone::Bad, &words)));
@@ -53,6 +54,21 @@ pub(super) fn status(value: &Value, look: Look) -> String {
         }
     }
     lines.join("\n")
+}
+
+fn asleep(sum: &Value, look: Look) -> Option<String> {
+    let spaces = Some(number(sum, "spaces")).filter(|spaces| *spaces > 0)?;
+    let mut parts =
+        vec![format!("{} asleep, with {}", are(spaces, "space"), count(number(sum, "rows"), "row"))];
+    if let unsynced @ 1.. = number(sum, "unsynced") {
+        parts.push(look.paint(Tone::Waits, &format!("{} only on this device", are(unsynced, "change"))));
+    }
+    if let unindexed @ 1.. = number(sum, "unindexed") {
+        parts.push(format!(
+            "the rows of {unindexed} are not counted until `rejoin serve --awake N` has read them"
+        ));
+    }
+    Some(format!("{}; `rejoin spaces` lists them", parts.join("; ")))
 }
 
 fn number(value: &Value, field: &str) -> u64 {

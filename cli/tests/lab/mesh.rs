@@ -22,14 +22,14 @@ fn sleep(time: Duration) {
 }
 
 /// The numbers in the rest of the first line of a file that holds `after`.
-fn numbers(path: &str, after: &str) -> Vec<f64> {
+pub(crate) fn numbers(path: &str, after: &str) -> Vec<f64> {
     let text = fs::read_to_string(path).expect("Linux has it");
     let line = text.split_once(after).and_then(|(_, rest)| rest.lines().next()).expect("the line is there");
     line.split_whitespace().filter_map(|word| word.parse().ok()).collect()
 }
 
 /// Milliseconds in user and kernel mode. The kernel counts hundredths of a second.
-fn cpu_ms(node: &Node) -> f64 {
+pub(crate) fn cpu_ms(node: &Node) -> f64 {
     numbers(&format!("/proc/{}/stat", node.process()), ") ")[10..12].iter().sum::<f64>() * 10.0
 }
 

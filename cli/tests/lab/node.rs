@@ -30,7 +30,7 @@ pub(crate) fn rejoin(data: &Path, arguments: &[&str]) -> Result<Value, String> {
     outcome(command(data, arguments).output().expect("the binary runs"))
 }
 
-fn outcome(output: Output) -> Result<Value, String> {
+pub(crate) fn outcome(output: Output) -> Result<Value, String> {
     if output.status.success() {
         Ok(serde_json::from_slice(&output.stdout).unwrap_or_default())
     } else {
@@ -43,6 +43,12 @@ impl Node {
         let folder = tempfile::tempdir().expect("a folder");
         let data = folder.path().join(name);
         Self { name, folder, data, settings: Vec::new(), running: None }
+    }
+
+    /// Uses this data directory, if there is one. It stays after the test.
+    pub(crate) fn at(mut self, data: Option<PathBuf>) -> Self {
+        self.data = data.unwrap_or_else(|| self.data.clone());
+        self
     }
 
     pub(crate) fn name(&self) -> &str {
@@ -109,6 +115,17 @@ impl Node {
     /// The process id of `serve`.
     pub(crate) fn process(&self) -> u32 {
         self.running.as_ref().expect("it serves").id()
+    }
+
+    /// SIGTERM.
+    pub(crate) fn stop(&mut self) {
+        let mut child = self.running.take().expect("it serves");
+        rustix::process::kill_process(
+            rustix::process::Pid::from_child(&child),
+            rustix::process::Signal::TERM,
+        )
+        .expect("it ran");
+        assert!(child.wait().expect("it ends").success());
     }
 
     /// SIGKILL.

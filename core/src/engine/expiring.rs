@@ -41,6 +41,30 @@ impl<S: Store> Engine<S> {
         Ok(Swept { rows, dot, more: self.expiring.sweep.is_some() })
     }
 
+    /// When the first row expires or has expired, in milliseconds since 1970. It is 0 while their index is being built.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn first_expiry(&self) -> Result<Option<u64>, StoreError> {
+        self.expiry_after(0)
+    }
+
+    /// The same among the rows that are too young for a [sweep](Self::sweep) now.
+    ///
+    /// # Errors
+    /// The store cannot be read.
+    pub fn next_to_sweep(&self, now: Now) -> Result<Option<u64>, StoreError> {
+        self.expiry_after(now.wall_ms.saturating_sub(self.config.sweep_after_ms))
+    }
+
+    fn expiry_after(&self, time: u64) -> Result<Option<u64>, StoreError> {
+        if expiry::is_complete(&self.space.overlay) {
+            expiry::next(&self.space.overlay, time)
+        } else {
+            Ok(Some(0))
+        }
+    }
+
     /// The host is about to close. Work that can wait for the next start is not begun.
     pub const fn wind_down(&mut self) {
         self.expiring.gave_up = true;

@@ -173,6 +173,8 @@ impl Filling {
         self.waiting = tree;
         let facts = std::mem::take(&mut self.facts);
         self.save(&facts)?;
+        // A backup may hold more spaces than this process may have files open.
+        self.store.close().map_err(failed)?;
         Ok(self.store)
     }
 }

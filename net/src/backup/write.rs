@@ -39,6 +39,18 @@ pub fn write(
     subjects: &[Subject],
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Vec<Saved>, BackupError> {
+    write_each(path, &mut subjects.iter().cloned().map(Ok), progress)
+}
+
+/// Like [`write()`], but takes each space only when its turn comes. So they need not be open together.
+///
+/// # Errors
+/// Also the first error of `subjects`.
+pub fn write_each(
+    path: &Path,
+    subjects: &mut dyn Iterator<Item = Result<Subject, (SpaceId, StoreError)>>,
+    progress: &mut dyn FnMut(Progress),
+) -> Result<Vec<Saved>, BackupError> {
     let pending = Pending::begin(path)?;
     let file = pending.file.try_clone().map_err(|error| pending.failed(&error))?;
     let mut out = BufWriter::with_capacity(BUFFER, file);
@@ -63,15 +75,16 @@ pub fn write(
 }
 
 fn image(
-    subjects: &[Subject],
+    subjects: &mut dyn Iterator<Item = Result<Subject, (SpaceId, StoreError)>>,
     sink: &mut ImageSink<'_>,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Vec<Saved>, (SpaceId, StoreError)> {
     // Only the sink can fail here. The caller reports the sink's error, so the space id is a placeholder.
     let without_space = |error| (SpaceId([0; 32]), error);
     let mut writer = ImageWriter::begin(sink).map_err(without_space)?;
-    let mut saved = Vec::with_capacity(subjects.len());
-    for Subject { replica, facts } in subjects {
+    let mut saved = Vec::new();
+    for subject in subjects {
+        let Subject { replica, facts } = &subject?;
         let space = replica.space();
         let (moment, of) = replica.moment().map_err(|error| (space, error))?;
         let mut tell = |done| progress(Progress { space, done, of });

@@ -168,7 +168,7 @@ impl Bridge {
 
     fn connect(&self, peer: PeerId, asks: bool, inner: bool) {
         let address = Multiaddr::empty().with(multiaddr::Protocol::P2p(peer));
-        let connected = Connected { address, dialled: asks, we_dialled: asks, inner };
+        let connected = Connected { address, dialled: asks, we_dialled: asks, inner, sleeps: false };
         self.0.routes.show(&self.0.peers, peer, Some(connected));
     }
 

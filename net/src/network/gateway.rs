@@ -189,7 +189,7 @@ impl Gateway {
             tokio::select! {
                 arrival = near.next() => match arrival {
                     Arrival::Stream { peer, stream, first } => {
-                        drop(spawn(connect(self.0.far.clone(), peer, stream, first)));
+                        drop(spawn(connect(self.0.far.clone(), (peer, space), stream, first)));
                     }
                     Arrival::Gossip(heard) => self.publish(space, heard),
                 },
@@ -198,7 +198,7 @@ impl Gateway {
                         // A stream can arrive before the notification that its peer has connected.
                         let now = self.0.far.peers().borrow().clone();
                         self.see(&now);
-                        drop(spawn(connect(self.0.near.clone(), peer, stream, first)));
+                        drop(spawn(connect(self.0.near.clone(), (peer, space), stream, first)));
                     }
                     Arrival::Gossip(heard) => self.hear(space, heard),
                 },
@@ -232,9 +232,9 @@ impl Gateway {
 }
 
 /// Opens a stream to the same peer at the other side, and joins the two.
-async fn connect(there: Network, peer: PeerId, mut stream: Stream, first: Vec<u8>) {
+async fn connect(there: Network, (peer, space): (PeerId, SpaceId), mut stream: Stream, first: Vec<u8>) {
     let opened = async {
-        let mut other = there.open_stream(peer).await.map_err(io::Error::other)?;
+        let mut other = there.open_stream(peer, space).await.map_err(io::Error::other)?;
         wire::write_within(&mut other, &first, true, there.patience().greeting).await?;
         // Only the gateway knows the negotiated protocol. A first mesh frame tells the node.
         if stream.has_mesh || other.has_mesh {

@@ -12,9 +12,14 @@ pub mod bridge;
 pub mod calls;
 mod capacity;
 pub mod gateway;
+mod hint;
 mod pipe;
+#[cfg(not(target_family = "wasm"))]
+mod roll_call;
 mod routes;
 mod settings;
+#[cfg(not(target_family = "wasm"))]
+mod sleepers;
 mod stream;
 
 use std::sync::Arc;
@@ -31,9 +36,12 @@ use crate::host::{ask, timeout};
 use crate::wire::Patience;
 use crate::{Multiaddr, PeerId};
 pub use capacity::{Capacity, FullNode};
+pub use hint::{Hint, Hints};
 pub(crate) use routes::{Arrival, Connected, Heard, Hosted, MessageId, PeersWatch, Routes};
 pub(crate) use settings::Faults;
 pub use settings::Settings;
+#[cfg(not(target_family = "wasm"))]
+pub use sleepers::{Digest, Sleepers};
 pub(crate) use stream::Stream;
 
 /// Capacity of the carrier's command queue.
@@ -230,6 +238,8 @@ impl Network {
 
     /// Hosts a space. Its streams and gossip arrive at the returned value until that is dropped.
     pub(crate) fn host(&self, space: SpaceId) -> Hosted {
+        #[cfg(not(target_family = "wasm"))]
+        self.routes.hints.get_or_init(|| Hints::at(&self.local));
         self.routes.host(space)
     }
 
@@ -242,12 +252,19 @@ impl Network {
         let _ = self.commands.try_send(Command::Judge { message, from, verdict });
     }
 
-    /// Opens a sync stream to a connected peer.
-    pub(crate) async fn open_stream(&self, peer: PeerId) -> Result<Stream, String> {
+    /// Opens a sync stream to a connected peer. The caller sends the greeting.
+    pub(crate) async fn open_stream(&self, peer: PeerId, space: SpaceId) -> Result<Stream, String> {
         if !self.watches.peers.borrow().contains_key(&peer) {
             return Err("the peer is not connected".into());
         }
-        (self.opener)(peer).await
+        let mut stream = (self.opener)(peer).await?;
+        if stream.has_mesh {
+            let (hint, time) = (hint::frame(&peer, &space), self.patience().greeting);
+            crate::wire::write_within(&mut stream, &hint, false, time)
+                .await
+                .map_err(|error| error.to_string())?;
+        }
+        Ok(stream)
     }
 
     async fn ask<T>(&self, command: impl FnOnce(oneshot::Sender<T>) -> Command) -> Result<T, NetworkError> {

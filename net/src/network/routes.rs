@@ -9,7 +9,10 @@ use rejoin_core::resilience::Bulkhead;
 use tokio::sync::{Notify, mpsc, watch};
 use tracing::debug;
 
+use super::hint::{self, Hint};
 use super::stream::Stream;
+#[cfg(not(target_family = "wasm"))]
+use super::{roll_call, sleepers::Waker};
 use crate::host::{spawn, timeout};
 use crate::wire::{self, Patience};
 use crate::{Multiaddr, PeerId};
@@ -35,6 +38,8 @@ pub(crate) struct Connected {
     pub(crate) we_dialled: bool,
     /// It is a part of this device, such as another tab, and does not count as another copy of the data.
     pub(crate) inner: bool,
+    /// Its spaces sleep, and so do those of this node. Their streams keep no space awake.
+    pub(crate) sleeps: bool,
 }
 
 pub(crate) type Peers = LiteMap<PeerId, Connected>;
@@ -78,8 +83,9 @@ struct Table {
 
 impl Table {
     /// Whether every replica is told of this peer.
-    fn is_probed(&self, peer: &Connected) -> bool {
-        peer.we_dialled || peer.inner || self.spaces.len().saturating_mul(self.peers.len()) <= PROBED_PAIRS
+    fn is_probed(&self, peer: &Connected, has_sleepers: bool) -> bool {
+        let is_small = !has_sleepers && self.spaces.len().saturating_mul(self.peers.len()) <= PROBED_PAIRS;
+        peer.we_dialled || peer.inner || peer.sleeps || is_small
     }
 }
 
@@ -88,12 +94,26 @@ pub(crate) struct Routes {
     waiting: Mutex<Bulkhead<PeerId>>,
     /// The subscriptions have changed.
     pub(crate) changed: Notify,
+    /// Set if the node's spaces sleep.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) waker: std::sync::OnceLock<Waker>,
+    /// The hints of this node, once it hosts a space.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) hints: std::sync::OnceLock<hint::Hints>,
 }
 
 impl Default for Routes {
     fn default() -> Self {
         let waiting = Mutex::new(Bulkhead::new(UNGREETED, UNGREETED_PER_PEER));
-        Self { table: Mutex::default(), waiting, changed: Notify::new() }
+        Self {
+            table: Mutex::default(),
+            waiting,
+            changed: Notify::new(),
+            #[cfg(not(target_family = "wasm"))]
+            waker: Default::default(),
+            #[cfg(not(target_family = "wasm"))]
+            hints: Default::default(),
+        }
     }
 }
 
@@ -161,8 +181,8 @@ impl Routes {
         let (sender, arrivals) = mpsc::channel(ARRIVALS);
         let mut table = lock(&self.table);
         table.hosted += 1;
-        let mut probed = table.peers.clone();
-        probed.retain(|_, peer| table.is_probed(peer));
+        let probed = table.peers.iter().filter(|(_, peer)| table.is_probed(peer, self.has_sleepers()));
+        let probed: Peers = probed.map(|(id, peer)| (*id, peer.clone())).collect();
         let ((shown, peers), number) = (watch::channel(probed), table.hosted);
         table.spaces.insert(space, Route { number, arrivals: sender, peers: shown, is_subscribed: false });
         Hosted { arrivals, peers, routes: Arc::clone(self), space, number }
@@ -170,14 +190,16 @@ impl Routes {
 
     /// Records that a peer is connected, or gone: in `all`, and for the replicas that it concerns.
     pub(crate) fn show(&self, all: &watch::Sender<Peers>, peer: PeerId, now: Option<Connected>) {
+        let mut table = lock(&self.table);
+        let sleeps = table.peers.get(&peer).is_some_and(|before| before.sleeps);
+        let now = now.map(|now| Connected { sleeps, ..now });
         let update = |peers: &mut Peers| match &now {
             Some(now) => peers.insert(peer, now.clone()).as_ref() != Some(now),
             None => peers.remove(&peer).is_some(),
         };
         all.send_if_modified(update);
-        let mut table = lock(&self.table);
         update(&mut table.peers);
-        let is_probed = now.as_ref().is_some_and(|now| table.is_probed(now));
+        let is_probed = now.as_ref().is_some_and(|now| table.is_probed(now, self.has_sleepers()));
         for route in table.spaces.values() {
             route.peers.send_if_modified(|peers| (is_probed || peers.contains_key(&peer)) && update(peers));
         }
@@ -235,9 +257,14 @@ impl Routes {
     /// Reads the greeting of a stream, and passes the stream on. Closes it without an answer if the space is not here.
     async fn greet(&self, mut stream: Stream, place: Place, patience: Patience) {
         let peer = place.peer;
-        let first = wire::read(&mut stream, GREETING_BYTES, patience.greeting);
-        let Ok(Ok(Some(first))) = timeout(patience.greeting, first).await else { return };
-        let space = lock(&self.table).spaces.keys().find(|space| greets(&first, space)).copied();
+        let greeting = read_greeting(&mut stream, patience);
+        let Ok(Some((hint, first))) = timeout(patience.greeting, greeting).await else { return };
+        #[cfg(not(target_family = "wasm"))]
+        if first == roll_call::CALL {
+            let outcome = roll_call::answer(self, peer, stream, patience.frame).await;
+            return debug!(%peer, ?outcome, "a roll call was answered");
+        }
+        let space = self.greeted(hint, &first).await;
         let Some((space, replica)) = space.and_then(|space| Some((space, self.of(&space)?))) else {
             return debug!(%peer, "a greeting for a space that is not here");
         };
@@ -245,6 +272,76 @@ impl Routes {
         // The place is held until the replica has room for the stream. A replica that has ended drops it.
         let _ = replica.send(Arrival::Stream { peer, stream, first }).await;
         drop(place);
+    }
+
+    fn open_and_greeted(&self, greeting: &[u8]) -> Option<SpaceId> {
+        lock(&self.table).spaces.keys().find(|space| greets(greeting, space)).copied()
+    }
+}
+
+#[cfg(target_family = "wasm")]
+impl Routes {
+    const fn has_sleepers(&self) -> bool {
+        false
+    }
+
+    async fn greeted(&self, _: Option<Hint>, greeting: &[u8]) -> Option<SpaceId> {
+        self.open_and_greeted(greeting)
+    }
+}
+
+#[cfg(not(target_family = "wasm"))]
+impl Routes {
+    fn has_sleepers(&self) -> bool {
+        self.waker.get().is_some()
+    }
+
+    /// Finds the space of a greeting, and wakes it.
+    async fn greeted(&self, hint: Option<Hint>, greeting: &[u8]) -> Option<SpaceId> {
+        let Some(waker) = self.waker.get() else { return self.open_and_greeted(greeting) };
+        let space = match hint {
+            Some(hint) => waker.sleepers.find(&hint).filter(|space| greets(greeting, space))?,
+            None => match self.open_and_greeted(greeting) {
+                Some(space) => space,
+                None => waker.search(greeting).await?,
+            },
+        };
+        waker.wake(space).await;
+        Some(space)
+    }
+
+    /// Tells every replica that a peer's spaces sleep, unless `most` peers are marked so.
+    pub(super) fn mark_sleeper(&self, peer: PeerId, most: usize) {
+        let Table { spaces, peers, .. } = &mut *lock(&self.table);
+        let has_room = peers.values().filter(|peer| peer.sleeps).count() < most;
+        let Some(connected) = peers.get_mut(&peer).filter(|peer| has_room && !peer.sleeps) else { return };
+        connected.sleeps = true;
+        for route in spaces.values() {
+            route.peers.send_modify(|peers| drop(peers.insert(peer, connected.clone())));
+        }
+    }
+
+    pub(super) fn is_sleeper(&self, peer: &PeerId) -> bool {
+        lock(&self.table).peers.get(peer).is_some_and(|peer| peer.sleeps)
+    }
+
+    /// The hosted spaces whose replicas were not told of a peer, by their hints.
+    pub(super) fn unaware_of(&self, peer: &PeerId) -> std::collections::HashMap<Hint, SpaceId> {
+        let table = lock(&self.table);
+        let unaware = table.spaces.iter().filter(|(_, route)| !route.peers.borrow().contains_key(peer));
+        unaware.filter_map(|(space, _)| Some((self.hints.get()?.of(space), *space))).collect()
+    }
+}
+
+/// Reads the first frame of a stream, and the hint before it if there is one.
+async fn read_greeting(stream: &mut Stream, patience: Patience) -> Option<(Option<Hint>, Vec<u8>)> {
+    let mut found = None;
+    loop {
+        let frame = wire::read(stream, GREETING_BYTES, patience.greeting).await.ok()??;
+        match hint::in_frame(&frame) {
+            hint @ Some(_) if found.is_none() => found = hint,
+            _ => return Some((found, frame)),
+        }
     }
 }
 
@@ -292,7 +389,11 @@ mod tests {
         let peers: Vec<PeerId> = std::iter::repeat_with(PeerId::random).take(200).collect();
         for (number, peer) in peers.iter().enumerate() {
             let (address, we_dialled) = (Multiaddr::empty(), number == 100);
-            routes.show(&all, *peer, Some(Connected { address, dialled: false, we_dialled, inner: false }));
+            routes.show(
+                &all,
+                *peer,
+                Some(Connected { address, dialled: false, we_dialled, inner: false, sleeps: false }),
+            );
         }
         routes.introduce(&SpaceId([0; 32]), peers[199]);
         let known = |space: usize| hosted[space].peers.borrow().len();

@@ -23,6 +23,8 @@ pub use costs::{Allowance, AskDisk, Delay, DelayReason, Disk, disk_of};
 pub use driver::SyncReport;
 pub use handle::causal::Missing;
 pub use handle::members::NotChanged;
+#[cfg(not(target_family = "wasm"))]
+pub use handle::sleep::{Resting, Usage};
 pub use handle::standing::{Difference, Standing};
 pub use handle::status::{PeerStatus, Status, Summary};
 pub use handle::{Options, Replica};

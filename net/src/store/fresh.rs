@@ -32,8 +32,13 @@ impl FreshStore {
 
     /// Returns the store and its writer.
     pub fn store(&mut self) -> (&mut RedbStore, &Writer) {
-        let (store, writer) = self.store.as_mut().expect("it is there until it is in its place");
+        let (store, writer) = self.store.as_mut().expect("it is there until it is closed");
         (store, writer)
+    }
+
+    /// Closes the store, which keeps its temporary name.
+    pub(crate) fn close(&mut self) -> Result<(), StoreError> {
+        self.store.take().map_or(Ok(()), |(store, _)| store.close())
     }
 
     /// Closes the store and renames it to its final path, replacing any file there.
@@ -41,9 +46,7 @@ impl FreshStore {
     /// # Errors
     /// If closing or renaming fails, the previous file is still in place.
     pub fn put_in_place(mut self) -> Result<(), StoreError> {
-        if let Some((store, _)) = self.store.take() {
-            store.close()?;
-        }
+        self.close()?;
         place::put_in_place(&self.fresh, &self.path).map_err(|error| io_error(&error))
     }
 }

@@ -195,6 +195,7 @@ mod tests {
             dialled,
             we_dialled: dialled,
             inner: false,
+            sleeps: false,
         }
     }
 

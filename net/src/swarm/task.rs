@@ -390,8 +390,13 @@ impl Task {
         #[cfg(not(target_family = "wasm"))]
         self.relays.note(&address);
         // A caller that dials by hand opens the first stream itself.
-        let connected =
-            Connected { address, dialled: we_dialled && asked.is_none(), we_dialled, inner: false };
+        let connected = Connected {
+            address,
+            dialled: we_dialled && asked.is_none(),
+            we_dialled,
+            inner: false,
+            sleeps: false,
+        };
         if self.is_spare(&peer, &connected) {
             self.swarm.close_connection(connection);
         } else if we_dialled || self.connections.has(&peer) || self.admit(peer, connection) {

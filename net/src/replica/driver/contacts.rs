@@ -3,6 +3,8 @@
 //!
 //! A peer that does not hold the space closes the stream without a frame. Retries are cheap, and use backoff with
 //! jitter. A side that opens the space later opens a stream itself.
+//!
+//! Between two nodes whose spaces sleep, a new stream would wake the space again. So it waits until this side has news.
 
 use std::time::Duration;
 
@@ -18,12 +20,20 @@ use crate::network::Connected;
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(30));
 /// How long the listening side waits for the dialler to open the stream.
 const COURTESY: Duration = Duration::from_millis(1500);
+/// The pause before a stream to a node whose spaces sleep, if there is no news or if it does not seem to hold the space.
+const REST: Duration = Duration::from_secs(600);
+/// Failed streams after which such a node does not seem to hold the space.
+const TRIES: u32 = 3;
 
 struct Contact {
     /// A stream is open, or being opened.
     busy: bool,
     failures: u32,
     next: Instant,
+    /// See [`Connected::sleeps`].
+    sleeps: bool,
+    /// The space has changed since it was last in sync with the peer.
+    has_news: bool,
 }
 
 /// The connected peers, and the state of the stream to each.
@@ -39,10 +49,18 @@ impl Contacts {
     ) {
         self.0.retain(|peer, _| connected.contains_key(peer));
         for (peer, connection) in connected {
-            self.0.entry(*peer).or_insert_with(|| {
-                let wait = if connection.dialled { Duration::ZERO } else { COURTESY };
-                Contact { busy: has_stream(peer), failures: 0, next: Instant::now() + wait }
+            let sleeps = connection.sleeps;
+            let contact = self.0.entry(*peer).or_insert_with(|| {
+                let wait = if connection.dialled || sleeps { Duration::ZERO } else { COURTESY };
+                Contact {
+                    busy: has_stream(peer),
+                    failures: 0,
+                    next: Instant::now() + wait,
+                    sleeps,
+                    has_news: true,
+                }
             });
+            contact.sleeps = sleeps;
         }
     }
 
@@ -72,7 +90,17 @@ impl Contacts {
     /// Records that the peer holds the space, so that an ended stream is reopened soon.
     pub(super) fn on_success(&mut self, peer: &PeerId) {
         if let Some(contact) = self.0.get_mut(peer) {
-            contact.failures = 0;
+            (contact.failures, contact.has_news) = (0, false);
+        }
+    }
+
+    /// The data has changed, which ends a rest.
+    pub(super) fn on_change(&mut self) {
+        for (_, contact) in self.0.iter_mut().filter(|(_, contact)| contact.sleeps) {
+            contact.has_news = true;
+            let pause =
+                if contact.failures > 1 { PAUSES.pause(contact.failures, draw()) } else { Duration::ZERO };
+            contact.next = contact.next.min(Instant::now() + pause);
         }
     }
 
@@ -86,7 +114,7 @@ impl Contacts {
     /// Retries the peers that rejected this device, because it has something new to show them.
     pub(super) fn ask_again(&mut self) {
         for (_, contact) in self.0.iter_mut() {
-            (contact.failures, contact.next) = (0, Instant::now());
+            (contact.failures, contact.next, contact.has_news) = (0, Instant::now(), true);
         }
     }
 
@@ -95,7 +123,8 @@ impl Contacts {
         if let Some(contact) = self.0.get_mut(peer) {
             contact.busy = false;
             contact.failures = contact.failures.saturating_add(1);
-            contact.next = Instant::now() + PAUSES.pause(contact.failures, draw());
+            let rests = contact.sleeps && (!contact.has_news || contact.failures >= TRIES);
+            contact.next = Instant::now() + if rests { REST } else { PAUSES.pause(contact.failures, draw()) };
         }
     }
 }
@@ -108,7 +137,7 @@ mod tests {
         let address: crate::Multiaddr = "/ip4/127.0.0.1/tcp/1".parse().expect("an address");
         let all = peers.iter().map(|(peer, dialled)| {
             let (address, dialled) = (address.clone(), *dialled);
-            (*peer, Connected { address, dialled, we_dialled: dialled, inner: false })
+            (*peer, Connected { address, dialled, we_dialled: dialled, inner: false, sleeps: false })
         });
         all.collect()
     }

@@ -27,6 +27,7 @@ pub(super) fn on_inbound(out: &mut Outputs, peer: PeerId, stream: Stream) -> Opt
         return None;
     }
     let session = begin(out, peer, Role::Responder, stream, Callers::default());
+    out.shared.state().users.insert(session, peer);
     out.drain();
     Some(session)
 }
@@ -100,6 +101,7 @@ fn activate(streams: &mut Streams, hosted: Option<&Hosted>, session: SessionId, 
         && let Some(has_mesh) = streams.mesh.activate(session, Instant::now())
     {
         network.know(peer);
+        streams.shared.state().users.insert(session, peer);
         if !has_mesh {
             hosted.subscribe();
         }

@@ -86,7 +86,8 @@ impl Outputs {
             }
             // `Commits::finish` answers the callers.
             Event::Saved { .. } => return,
-            Event::Changed { .. } | Event::Presence => {}
+            Event::Changed { .. } => self.streams.contacts.on_change(),
+            Event::Presence => {}
             Event::Sightings => self.shared.publish_sightings(),
             other => debug!(?other, "event"),
         }

@@ -82,10 +82,10 @@ impl Streams {
 
     /// Asks the network for a stream. The answer comes to the inbox.
     pub(super) fn request(&self, peer: PeerId, by_hand: bool) {
-        let (network, inbox) = (self.network.clone(), self.context.inbox.clone());
+        let (network, inbox, space) = (self.network.clone(), self.context.inbox.clone(), self.shared.space);
         spawn(async move {
             let stream = match network {
-                Some(network) => network.open_stream(peer).await,
+                Some(network) => network.open_stream(peer, space).await,
                 None => Err("the node is offline".into()),
             };
             Inbox::Opened { peer, stream, by_hand }.send(&inbox).await;
@@ -177,6 +177,7 @@ impl Streams {
         let mut state = self.shared.state();
         state.sessions.remove(&session);
         state.inner.remove(&session);
+        state.users.remove(&session);
         drop(state);
         let gate = self.gates.remove(&session);
         let Some(link) = self.links.remove(&session) else { return };

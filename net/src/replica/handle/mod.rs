@@ -8,6 +8,8 @@ pub(super) mod members;
 mod presence;
 mod reading;
 mod services;
+#[cfg(not(target_family = "wasm"))]
+pub(super) mod sleep;
 pub(super) mod standing;
 pub(super) mod status;
 mod undo;

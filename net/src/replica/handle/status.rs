@@ -106,7 +106,7 @@ impl State {
     }
 
     /// Returns the root of the durable state.
-    fn root(&mut self) -> Result<Root, StoreError> {
+    pub(super) fn root(&mut self) -> Result<Root, StoreError> {
         self.engine()?;
         self.read_all_receipts();
         self.engine.as_mut().expect("it was there just now").root()
@@ -123,6 +123,34 @@ impl State {
             replicas: known.len(),
             unsynced: self.engine.as_ref().map_or(0, beyond),
             peers: self.peer_status(shared, root.as_ref()),
+        })
+    }
+
+    pub(super) fn status(&mut self, shared: &Shared) -> Result<Status, StoreError> {
+        let root = self.root()?;
+        let Summary { replicas, unsynced, peers } = self.summary(shared)?;
+        let (elsewhere, gossip_in) = (self.waiting.elsewhere(), self.gossip_in);
+        let engine = self.engine.as_mut().expect("it was there just now");
+        let unsynced_since = engine.own_beyond_since(&elsewhere)?;
+        let stats = *engine.stats();
+        let store = engine.store_mut();
+        let (rows, staged) = (store.count(Table::Rows)?, store.count(Table::Stage)?);
+        let space = shared.space;
+        let Volume { read, written } = &*shared.volume;
+        let [bytes_in, bytes_out] = [read, written].map(|bytes| bytes.load(Ordering::Relaxed));
+        Ok(Status {
+            space,
+            root,
+            rows,
+            staged,
+            replicas,
+            unsynced,
+            unsynced_since,
+            stats,
+            gossip_in,
+            bytes_in,
+            bytes_out,
+            peers,
         })
     }
 
@@ -231,31 +259,6 @@ impl Replica {
 
     /// Returns the status of the space, including its root.
     pub fn status(&self) -> Result<Status, StoreError> {
-        let mut state = self.shared.state();
-        let root = state.root()?;
-        let Summary { replicas, unsynced, peers } = state.summary(&self.shared)?;
-        let (elsewhere, gossip_in) = (state.waiting.elsewhere(), state.gossip_in);
-        let engine = state.engine.as_mut().expect("it was there just now");
-        let unsynced_since = engine.own_beyond_since(&elsewhere)?;
-        let stats = *engine.stats();
-        let store = engine.store_mut();
-        let (rows, staged) = (store.count(Table::Rows)?, store.count(Table::Stage)?);
-        let space = self.shared.space;
-        let Volume { read, written } = &*self.shared.volume;
-        let [bytes_in, bytes_out] = [read, written].map(|bytes| bytes.load(Ordering::Relaxed));
-        Ok(Status {
-            space,
-            root,
-            rows,
-            staged,
-            replicas,
-            unsynced,
-            unsynced_since,
-            stats,
-            gossip_in,
-            bytes_in,
-            bytes_out,
-            peers,
-        })
+        self.shared.state().status(&self.shared)
     }
 }

@@ -82,6 +82,8 @@ pub(crate) struct State {
     pub(crate) peers: peers::Peers,
     /// Open streams.
     pub(crate) sessions: LiteMap<SessionId, PeerId>,
+    /// The streams whose peers have asked for this space, or have answered. They keep a space awake.
+    pub(crate) users: LiteMap<SessionId, PeerId>,
     /// The streams to other parts of this device.
     pub(crate) inner: BTreeSet<SessionId>,
     /// This device's healthy services and missing peers, as last published.
@@ -90,6 +92,9 @@ pub(crate) struct State {
     pub(crate) gossip_in: u64,
     /// The newest events for operators, with their numbers.
     pub(crate) events: VecDeque<(u64, Event)>,
+    /// If this is set, [`Self::end`] updates it.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) last_root: Option<rejoin_core::id::Root>,
 }
 
 impl State {
@@ -105,10 +110,13 @@ impl State {
             writers: Writers::default(),
             peers: peers::Peers::default(),
             sessions: LiteMap::new(),
+            users: LiteMap::new(),
             inner: BTreeSet::new(),
             sightings: Sightings::default(),
             gossip_in: 0,
             events: VecDeque::new(),
+            #[cfg(not(target_family = "wasm"))]
+            last_root: None,
         }
     }
 
@@ -241,6 +249,10 @@ impl State {
 
     /// Takes the engine out, and fails all callers that still wait.
     pub(crate) fn end(&mut self) -> Option<Engine<Storage>> {
+        #[cfg(not(target_family = "wasm"))]
+        if self.last_root.is_some() {
+            self.last_root = self.engine.as_mut().and_then(|engine| engine.root().ok());
+        }
         let engine = self.engine.take();
         let error = self.broken.clone().unwrap_or_else(closed);
         self.waiting.end(&error);

@@ -142,6 +142,7 @@ mod tests {
         let connected = Connected {
             address: "/ip4/127.0.0.1/tcp/1".parse().expect("an address"),
             inner: false,
+            sleeps: false,
             dialled: false,
             we_dialled: false,
         };

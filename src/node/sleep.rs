@@ -1,0 +1,187 @@
+//! Decides when the spaces of a node [sleep](crate::Builder::awake), and wakes them for peers and for due work.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use rejoin_core::SpaceId;
+use rejoin_net::host::{Instant, sleep, wall_ms};
+use rejoin_net::machine::{SPARE_FILES, open_files};
+use rejoin_net::network::{Digest, Hint, Sleepers};
+
+use super::catalog::Phase;
+use super::{Inner, Node};
+
+/// The shortest and the longest time between two checks of the awake spaces.
+const CHECK_EVERY: [Duration; 2] = [Duration::from_millis(10), Duration::from_secs(1)];
+/// Spaces that are awake for due work at a time.
+const WORKING: usize = 64;
+/// A space that works for longer no longer counts, so that it cannot hold up the others.
+const WORK_TIME: Duration = Duration::from_secs(60);
+/// Unused spaces beyond the limit. With more, a caller closes one before it wakes another.
+const BURST: usize = 128;
+
+impl Node {
+    /// Returns whether this node closes unused spaces: see [`Builder::awake`](crate::Builder::awake).
+    pub fn sleeps(&self) -> bool {
+        self.0.settings.awake.is_some() && self.0.directory.is_some()
+    }
+
+    /// Returns whether spaces slept when this data directory was last served. It may then have too many to open them all.
+    pub fn has_index(path: impl AsRef<std::path::Path>) -> bool {
+        crate::place::Directory::index_in(path.as_ref()).exists()
+    }
+
+    pub(super) fn begin_sleeping(&self) {
+        if !self.sleeps() {
+            return;
+        }
+        if let Some(network) = &self.0.network {
+            network.wake_on_demand(Arc::new(ForPeers(Arc::downgrade(&self.0))));
+        }
+        self.keep_peers_of_sleepers();
+        let (node, pause) = (Arc::downgrade(&self.0), self.check_every());
+        tokio::spawn(async move {
+            loop {
+                sleep(pause).await;
+                let Some(node) = node.upgrade().map(Node).filter(|node| node.check_open().is_ok()) else {
+                    return;
+                };
+                // A panic was already reported, and the next round starts afresh.
+                let _ = tokio::task::spawn_blocking(move || node.tend()).await;
+            }
+        });
+    }
+
+    fn check_every(&self) -> Duration {
+        (self.0.settings.sleep_after / 4).clamp(CHECK_EVERY[0], CHECK_EVERY[1])
+    }
+
+    /// The limit of unused spaces, and the burst beyond it. Together they take at most half of the open files.
+    fn limits(&self) -> (usize, usize) {
+        let files = open_files().map_or(u64::MAX, |files| files.saturating_sub(SPARE_FILES) / 4);
+        let most = usize::try_from(files).unwrap_or(usize::MAX);
+        (self.0.settings.awake.unwrap_or(0).min(most), BURST.min(most))
+    }
+
+    fn tend(&self) {
+        if self.is_dormant() {
+            return;
+        }
+        let (mut unused, working) = self.check_uses();
+        unused.sort_unstable();
+        let excess = unused.len().saturating_sub(self.limits().0);
+        for (rank, (last, id)) in unused.into_iter().enumerate() {
+            let patience = if rank < excess { self.check_every() } else { self.0.settings.sleep_after };
+            if last.elapsed() >= patience {
+                self.put_to_sleep(&id, last);
+            }
+        }
+        for _ in working..WORKING.min(self.limits().1.max(1)) {
+            let Some(id) = self.0.stores.catalog().take_work(wall_ms()) else { break };
+            let _awake = self.wake_space(&id);
+            if let Some(used) = self.0.stores.catalog().uses.get_mut(&id) {
+                used.for_work = Some(Instant::now());
+            }
+        }
+        // With this lock, `close` does not unlock the directory during the write.
+        if let Ok(_turn) = self.0.opening.try_lock()
+            && self.check_open().is_ok()
+        {
+            self.0.stores.compact_index();
+        }
+    }
+
+    /// Returns the awake spaces that are not needed with their last use, and how many others are at due work.
+    fn check_uses(&self) -> (Vec<(Instant, SpaceId)>, usize) {
+        let awake: Vec<SpaceId> = self.0.stores.catalog().uses.keys().copied().collect();
+        let (mut unused, mut working) = (Vec::new(), 0);
+        for id in awake {
+            let usage = self.unheld(&id).map(|space| (space.is_needed(), space.replica().usage().activity));
+            let mut catalog = self.0.stores.catalog();
+            let Some(used) = catalog.uses.get_mut(&id) else { continue };
+            let (is_needed, activity) = usage.unwrap_or((true, used.activity));
+            // A handle that only one check sees may be that of a status report, which is no use.
+            if is_needed && used.was_needed || activity != used.activity {
+                used.last = Instant::now();
+            }
+            (used.was_needed, used.activity) = (is_needed, activity);
+            if is_needed {
+                working += usize::from(used.for_work.is_some_and(|since| since.elapsed() < WORK_TIME));
+            } else {
+                unused.push((used.last, id));
+            }
+        }
+        (unused, working)
+    }
+
+    /// Closes a space if callers wake spaces faster than the regular check closes them.
+    pub(super) fn make_room(&self) {
+        let (limit, burst) = self.limits();
+        let catalog = self.0.stores.catalog();
+        if !self.sleeps() || catalog.uses.len() <= limit + burst {
+            return;
+        }
+        let unneeded = catalog.uses.iter().filter(|(_, used)| !used.was_needed);
+        let mut oldest: Vec<_> = unneeded.map(|(id, used)| (used.last, *id)).collect();
+        drop(catalog);
+        let excess = oldest.len().saturating_sub(limit + burst);
+        oldest.sort_unstable();
+        for (last, id) in oldest.into_iter().take(excess) {
+            if self.put_to_sleep(&id, last) {
+                return;
+            }
+            if let Some(used) = self.0.stores.catalog().uses.get_mut(&id) {
+                used.was_needed = true;
+            }
+        }
+    }
+}
+
+/// What the network asks of the node. It is weak, because the node owns the network.
+struct ForPeers(Weak<Inner>);
+
+impl Sleepers for ForPeers {
+    fn find(&self, hint: &Hint) -> Option<SpaceId> {
+        self.0.upgrade()?.stores.catalog().hinted(hint)
+    }
+
+    fn ids(&self) -> Arc<[SpaceId]> {
+        self.0.upgrade().map(|node| node.stores.catalog().ids()).unwrap_or_default()
+    }
+
+    fn wake(&self, space: &SpaceId) {
+        let Some(node) = self.0.upgrade().map(Node) else { return };
+        let is_left =
+            node.0.stores.catalog().slot(space).and_then(|slot| Some(slot.record.as_ref()?.is_left));
+        if is_left != Some(true) {
+            node.wake_space(space);
+        }
+    }
+
+    fn digests(&self) -> Vec<(SpaceId, Digest)> {
+        let Some(node) = self.0.upgrade() else { return Vec::new() };
+        let catalog = node.stores.catalog();
+        catalog
+            .records()
+            .filter(|(_, record)| !record.is_left)
+            .map(|(id, record)| (id, record.digest))
+            .collect()
+    }
+
+    fn compare(&self, theirs: &[(Hint, Digest)]) -> bool {
+        let Some(node) = self.0.upgrade() else { return false };
+        let (mut catalog, mut shares) = (node.stores.catalog(), false);
+        for (hint, digest) in theirs {
+            let Some((id, slot)) = catalog.hinted(hint).and_then(|id| Some((id, catalog.slot(&id)?))) else {
+                continue;
+            };
+            shares = true;
+            let differs =
+                slot.record.as_ref().is_none_or(|record| !record.is_left && record.digest != *digest);
+            if differs && matches!(slot.phase, Phase::Asleep | Phase::Moving) {
+                catalog.schedule(id, 0);
+            }
+        }
+        shares
+    }
+}
