@@ -161,11 +161,12 @@ impl Sleepers for ForPeers {
     fn digests(&self) -> Vec<(SpaceId, Digest)> {
         let Some(node) = self.0.upgrade() else { return Vec::new() };
         let catalog = node.stores.catalog();
-        catalog
-            .records()
-            .filter(|(_, record)| !record.is_left)
-            .map(|(id, record)| (id, record.digest))
-            .collect()
+        let digests = catalog.slots().filter_map(|(id, slot)| match &slot.record {
+            Some(record) => (!record.is_left).then_some((*id, record.digest)),
+            // It may fall asleep before its replica sees the peer. No space has this digest, so the peer asks.
+            None => matches!(slot.phase, Phase::Awake | Phase::Moving).then_some((*id, Digest::default())),
+        });
+        digests.collect()
     }
 
     fn compare(&self, theirs: &[(Hint, Digest)]) -> bool {
@@ -178,7 +179,7 @@ impl Sleepers for ForPeers {
             shares = true;
             let differs =
                 slot.record.as_ref().is_none_or(|record| !record.is_left && record.digest != *digest);
-            if differs && matches!(slot.phase, Phase::Asleep | Phase::Moving) {
+            if differs {
                 catalog.schedule(id, 0);
             }
         }

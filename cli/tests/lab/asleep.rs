@@ -73,7 +73,7 @@ fn open_stores(hub: &Node) -> usize {
 
 fn metric(port: u16, name: &str) -> f64 {
     let mut stream = std::net::TcpStream::connect(("127.0.0.1", port)).expect("it listens");
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: hub\r\nConnection: close\r\n\r\n").expect("sent");
+    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n").expect("sent");
     let text = std::io::read_to_string(stream).expect("an answer");
     assert!(text.len() < 20_000, "the metrics grow with the spaces");
     text.lines().find_map(|line| line.strip_prefix(name)?.trim().parse().ok()).expect(name)

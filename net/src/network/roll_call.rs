@@ -1,8 +1,7 @@
 //! Lets two connected nodes find the sleeping spaces that differ, without waking the others.
 //!
-//! A node whose spaces sleep calls each peer that it has dialled. It sends the hint and the digest of each sleeping space.
-//! The peer wakes those that differ, and their replicas open streams as usual. Awake spaces are not listed, because their
-//! replicas contact the peer themselves.
+//! A node whose spaces sleep calls each peer that it has dialled. It sends the hint and the digest of each space.
+//! The peer wakes those that differ, and their replicas open streams as usual.
 
 use std::collections::HashMap;
 use std::io;

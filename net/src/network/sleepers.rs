@@ -29,7 +29,7 @@ pub trait Sleepers: Send + Sync {
     /// Opens a space unless it is open, and counts that as a use. It may block.
     fn wake(&self, space: &SpaceId);
 
-    /// Returns the digests of the sleeping spaces.
+    /// Returns the digests of the spaces that sync. That of an awake one is zero.
     fn digests(&self) -> Vec<(SpaceId, Digest)>;
 
     /// Takes the digests of another node, and soon wakes the sleeping spaces that differ. Returns whether any space is here.

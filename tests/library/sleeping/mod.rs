@@ -134,10 +134,10 @@ async fn what_the_app_holds_keeps_a_space_awake() {
     let watch = create("watch").await.peers();
     let changes = create("changes").await.changes();
     let news = create("news").await.news();
-    let feed = create("feed").await.feed(Scope::default(), None).await.expect("a feed");
+    let feed = create("feed").await.feed(Scope::Space, None).await.expect("a feed");
     let snapshot = create("snapshot").await.snapshot().expect("taken");
     create("presence").await.presence::<u8>().set(&1).expect("set");
-    create("unused").await.counter("likes").add(1).detach();
+    create("unused").await.counter("likes").add(1).detach().expect("written");
     until("the unused one sleeps", || !listed(&hub, "unused").is_awake).await;
     sleep(A_WHILE).await;
     assert_eq!((hub.asleep().spaces, listed(&hub, "unused").rows, wakes(&hub)), (1, 1, 0));
@@ -211,7 +211,7 @@ async fn threads_that_wake_one_space_together_share_its_store() {
     fill(&hub, 1).await;
     for _ in 0..10 {
         all_asleep(&hub).await;
-        let add = || hub.space_named("s0").expect("wakes").counter("likes").add(1).detach();
+        let add = || hub.space_named("s0").expect("wakes").counter("likes").add(1).detach().expect("written");
         std::thread::scope(|threads| (0..4).for_each(|_| drop(threads.spawn(add))));
     }
     assert_eq!(likes(&hub.space_named("s0").expect("wakes")), 41);

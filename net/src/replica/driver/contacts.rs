@@ -94,6 +94,12 @@ impl Contacts {
         }
     }
 
+    /// Whether a node whose spaces sleep may lack changes. It would not ask for them before the next roll call.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) fn owes_news(&self) -> bool {
+        self.0.values().any(|contact| contact.sleeps && contact.has_news && contact.failures < TRIES)
+    }
+
     /// The data has changed, which ends a rest.
     pub(super) fn on_change(&mut self) {
         for (_, contact) in self.0.iter_mut().filter(|(_, contact)| contact.sleeps) {

@@ -313,6 +313,10 @@ impl Driver {
     fn settle_readers(&self) -> bool {
         let mut state = self.out.shared.state();
         state.settle_readers();
+        #[cfg(not(target_family = "wasm"))]
+        {
+            state.owes_news = self.out.streams.contacts.owes_news();
+        }
         state.broken.is_none()
     }
 

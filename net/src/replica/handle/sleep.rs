@@ -36,14 +36,10 @@ impl State {
     /// Whether a device has a stream, or a node whose spaces sleep is not yet in sync.
     fn serves_peers(&mut self) -> Result<bool, StoreError> {
         let sleeps = |peer| self.peers.connected.get(peer).is_some_and(|peer| peer.sleeps);
-        if self.users.values().any(|peer| !sleeps(peer)) {
+        if self.owes_news || self.users.values().any(|peer| !sleeps(peer)) {
             return Ok(true);
         }
-        // Without a stream and without a reason for that, the first stream is about to open.
-        let is_talking =
-            |peer| self.sessions.values().any(|of| of == peer) || self.peers.parted(peer).is_none();
-        let hubs: Vec<_> =
-            self.peers.connected.keys().filter(|peer| sleeps(peer) && is_talking(peer)).copied().collect();
+        let hubs: Vec<_> = self.users.values().copied().collect();
         if hubs.is_empty() {
             return Ok(false);
         }
@@ -71,7 +67,11 @@ impl Replica {
         let stats = self.stats();
         Usage {
             is_needed,
-            activity: stats.writes + stats.deltas_from_sync + stats.deltas_from_gossip + stats.bulk_committed,
+            activity: self.carried()
+                + stats.writes
+                + stats.deltas_from_sync
+                + stats.deltas_from_gossip
+                + stats.bulk_committed,
         }
     }
 

@@ -84,6 +84,9 @@ pub(crate) struct State {
     pub(crate) sessions: LiteMap<SessionId, PeerId>,
     /// The streams whose peers have asked for this space, or have answered. They keep a space awake.
     pub(crate) users: LiteMap<SessionId, PeerId>,
+    /// A node whose spaces sleep may lack changes, or the loop has not looked at the peers yet.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) owes_news: bool,
     /// The streams to other parts of this device.
     pub(crate) inner: BTreeSet<SessionId>,
     /// This device's healthy services and missing peers, as last published.
@@ -111,6 +114,8 @@ impl State {
             peers: peers::Peers::default(),
             sessions: LiteMap::new(),
             users: LiteMap::new(),
+            #[cfg(not(target_family = "wasm"))]
+            owes_news: true,
             inner: BTreeSet::new(),
             sightings: Sightings::default(),
             gossip_in: 0,
