@@ -48,6 +48,7 @@ mod workflow;
 #[doc = include_str!("../docs/embedding.md")]
 #[doc = include_str!("../docs/reach.md")]
 #[doc = include_str!("../docs/services.md")]
+#[doc = include_str!("../docs/sleeping.md")]
 #[doc = include_str!("../docs/testing.md")]
 #[doc = include_str!("../docs/tutorial.md")]
 #[doc = include_str!("../docs/types/index.md")]
