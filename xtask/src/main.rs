@@ -80,7 +80,7 @@ const LAB: &str = "REJOIN_LAB_PARTITIONS=10 REJOIN_LAB_SECONDS=30 REJOIN_LAB_KIL
      cargo test --test lab -- --nocapture --test-threads 1";
 
 /// A hub with very many sleeping spaces, with the optimised command.
-const ASLEEP: &str = "REJOIN_LAB_ASLEEP=100000 REJOIN_LAB_WOKEN=1000 REJOIN_LAB_AWAKE=500 REJOIN_LAB_STRANGER_SECONDS=30 \
+const ASLEEP: &str = "REJOIN_LAB_ASLEEP=100000 REJOIN_LAB_WOKEN=1000 REJOIN_LAB_AWAKE=500 REJOIN_LAB_STRANGER_SECONDS=20 \
      cargo test --release -p rejoin-cli --test lab -- --nocapture a_hub_opens_only";
 
 /// Meshes and hubs at full size, with the optimised command.

@@ -30,7 +30,7 @@ pub(super) async fn list(node: &Node, call: Call) -> Result<Reply, Problem> {
     let (limit, after) = (call.parameters.limit()?, call.parameters.text("page").unwrap_or_default());
     let mut names: Vec<String> = match &call.client.grant.spaces {
         Some(spaces) => spaces.keys().cloned().collect(),
-        None => long_read(|| node.spaces().iter().map(|space| space.name().to_owned()).collect()).await,
+        None => long_read(|| node.list_spaces().into_iter().map(|space| space.name).collect()).await,
     };
     names.retain(|name| name.as_str() > after);
     let next = names.get(limit).map(|_| &names[limit - 1]);
