@@ -11,7 +11,7 @@ use crate::gather::gather;
 use crate::id::{DeviceKey, Dot};
 use crate::limits::{DELTA_BYTES, DELTA_PUTS};
 use crate::replica::{Space, WriteError};
-use crate::row::{Entry, Payload, RowKey, WriteRows as _};
+use crate::row::{Entry, Kind, Payload, RowKey, StampedRecord, WriteRows as _};
 use crate::state::log;
 use crate::state::own_id::Rename;
 use crate::state::published::Overwritten;
@@ -87,7 +87,15 @@ impl<S: Store> Space<S> {
         let mut changes = Vec::with_capacity(last.len());
         for (key, (time, payload)) in last {
             let row = self.overlay.row(&key)?;
-            if row.iter().all(|entry| entry.timestamp() <= time) && (payload.is_some() || !row.is_empty()) {
+            if let (Kind::TABLE, Some(payload)) = (key.kind(), &payload) {
+                // A record keeps the fields that others have written, before or since.
+                let united = StampedRecord::decode(payload)
+                    .ok()
+                    .and_then(|record| record.added_to(&row)?.encode().ok());
+                changes.extend(united.map(|united| (key, Some(united))));
+            } else if row.iter().all(|entry| entry.timestamp() <= time)
+                && (payload.is_some() || !row.is_empty())
+            {
                 changes.push((key, payload));
             }
         }

@@ -1,6 +1,6 @@
 //! References between tables, and fields that should be unique.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use rejoin_core::Value;
@@ -64,7 +64,7 @@ impl<T: DeserializeOwned + 'static, K: DeserializeOwned + 'static> Table<T, K> {
             referring.entry(field(&Value::Map(record.into_fields()), name).clone()).or_default().push(key);
             ControlFlow::Continue(())
         })?;
-        let mut keys = std::collections::BTreeSet::new();
+        let mut keys = BTreeSet::new();
         for (reference, holders) in referring.into_iter().filter(|(reference, _)| !reference.is_null()) {
             // A value that is too long for a key refers to nothing.
             let row = targets.row(&rows, &reference).ok();
@@ -82,18 +82,17 @@ impl<T: DeserializeOwned + 'static, K: DeserializeOwned + 'static> Table<T, K> {
     pub fn duplicates(&self, name: &str) -> Result<Vec<Duplicate<K>>> {
         fields::check_declared::<T>(&self.0, name)?;
         let path: Vec<String> = name.split('/').map(Into::into).collect();
-        let mut having = BTreeMap::<Value, Vec<(Option<Stamp>, Value)>>::new();
+        let mut having = BTreeMap::<Value, BTreeSet<(Option<Stamp>, Value)>>::new();
         self.0.visit_records(&mut |key, record| {
             let since = record.newest(&path);
             let value = field(&Value::Map(record.into_fields()), name).clone();
             if !value.is_null() {
-                let records = having.entry(value.as_i64().map_or(value, Value::Int)).or_default();
-                records.insert(records.partition_point(|(other, _)| *other <= since), (since, key));
+                having.entry(value.as_i64().map_or(value, Value::Int)).or_default().insert((since, key));
             }
             ControlFlow::Continue(())
         })?;
         let decoder = self.0.decoder()?;
-        let duplicate = |(value, records): (Value, Vec<(_, Value)>)| {
+        let duplicate = |(value, records): (Value, BTreeSet<(_, Value)>)| {
             let mut others =
                 records.iter().map(|(_, key)| decoder.key(key)).collect::<Result<Vec<K>, _>>()?;
             Ok(Duplicate { value, keeper: others.remove(0), others })

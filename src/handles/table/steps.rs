@@ -1,7 +1,7 @@
 //! Typed schema steps.
 
 use rejoin_core::Value;
-use rejoin_core::crdt::{FieldStep, TableView};
+use rejoin_core::crdt::FieldStep;
 use rejoin_core::row::{Fields, RowKey};
 use rejoin_core::value::{from_value, to_stored};
 use serde::Serialize;
@@ -66,8 +66,7 @@ impl<T, K> Table<T, K> {
     /// Run it on one device. It counts as an edit, so it can revive a record that another device removes at the same time.
     pub async fn settle(&self) -> Result<usize> {
         let view = self.0.view()?;
-        let is_due =
-            |row: &RowKey, entries: &_| TableView::gain(entries, view.read(entries)?).map(|_| row.clone());
+        let is_due = |row: &RowKey, entries: &_| view.read(entries)?.added_to(entries).map(|_| row.clone());
         in_pages(&self.0.space, self.0.space.snapshot()?, view.object(), is_due, |tx, row| {
             view.settle(tx, row)
         })

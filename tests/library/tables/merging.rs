@@ -158,3 +158,28 @@ async fn merging_two_spaces_unites_the_fields_and_a_restart_keeps_the_index() ->
     other.verify().await?;
     ada.close().await
 }
+
+/// Adopting put the removed member's whole record back, or skipped it if the row was newer. Either way, one side lost its field.
+#[tokio::test(flavor = "multi_thread")]
+async fn adopting_a_removed_members_edits_keeps_the_fields_of_others() -> Result<()> {
+    let net = rejoin::testing::network(3).await?;
+    let boards = net.create_closed("board").await?;
+    let [ada, bo, cy] = [0, 1, 2].map(|device| boards[device].table::<Task>("tasks"));
+    let keys = ["earlier", "later"];
+    keys.into_iter().try_for_each(|key| ada.insert(key, task("Ship")).detach())?;
+    net.settle(&boards).await?;
+    net.isolate(0);
+    let removed =
+        boards[0].members().get()?.into_iter().find(|member| member.name == "1").expect("Bo").device;
+    boards[0].remove_member(&removed).await?;
+    ada.patch("earlier", json!({ "due": 1 })).await?;
+    keys.into_iter().try_for_each(|key| bo.patch(key, json!({ "done": true })).detach().map(drop))?;
+    net.settle(&boards[1..]).await?;
+    ada.patch("later", json!({ "due": 1 })).await?;
+    net.heal(0, 2);
+    net.settle(&[boards[0].clone(), boards[2].clone()]).await?;
+    assert_eq!(cy.query().equal("done", true).count()?, 0);
+    assert_eq!(boards[2].adopt(&removed).await?, 2);
+    assert_eq!(cy.query().equal("done", true).equal("due", 1).keys()?, keys);
+    net.close().await
+}

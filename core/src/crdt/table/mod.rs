@@ -172,22 +172,15 @@ impl TableView {
     ///
     /// It checks no [`Hold`], because records are copied in any order.
     pub fn absorb<W: WriteRows>(rows: &mut W, row: RowKey, other: StampedRecord) -> Result<bool, W::Error> {
-        let Some(united) = Self::gain(&rows.entries(&row)?, other) else { return Ok(false) };
+        let Some(united) = other.added_to(&rows.entries(&row)?) else { return Ok(false) };
         rows.put(row, united.encode().map_err(DataError::from)?)?;
         Ok(true)
-    }
-
-    /// The union of a row with other writes. `None` if the row has or covers all of them.
-    pub fn gain(entries: &[Entry], other: StampedRecord) -> Option<StampedRecord> {
-        let Some(here) = StampedRecord::of(entries) else { return Some(other) };
-        let united = here.clone().unite(other);
-        (!united.stamps().eq(here.stamps()) || united.fields() != here.fields()).then_some(united)
     }
 
     /// Stores the fields that the steps compute for a record. Returns whether there were any.
     pub fn settle<W: WriteRows>(&self, rows: &mut W, row: RowKey) -> Result<bool, W::Error> {
         let entries = rows.entries(&row)?;
-        let Some(record) = self.read(&entries).and_then(|record| Self::gain(&entries, record)) else {
+        let Some(record) = self.read(&entries).and_then(|record| record.added_to(&entries)) else {
             return Ok(false);
         };
         holds::put(rows, row, record)??;
@@ -221,6 +214,7 @@ impl TableView {
                 }
             }
         }
+        StampedRecord::check_writes(edits.len()).map_err(DataError::from)?;
         let mut record = found.unwrap_or_default();
         for step in self.steps.iter().rev() {
             step.downgrade(&record, &mut edits)?;

@@ -19,17 +19,23 @@ const FORMAT: u8 = 1;
 const REMOVED: u8 = 0xff;
 
 impl StampedRecord {
+    /// Refuses more than [`RECORD_WRITES`] writes.
+    pub(crate) fn check_writes(count: usize) -> Result<(), ValueError> {
+        if count <= RECORD_WRITES {
+            return Ok(());
+        }
+        Err(ValueError::Custom(format!(
+            "a record keeps at most {RECORD_WRITES} separately changed fields, removed ones included; write the map \
+             that holds them as one field, or keep them in a set or a table of their own"
+        )))
+    }
+
     /// The payload that holds this record.
     ///
     /// # Errors
     /// The record is too long or too deep, or has more than [`RECORD_WRITES`] writes.
     pub fn encode(mut self) -> Result<Payload, ValueError> {
-        if self.writes.len() > RECORD_WRITES {
-            return Err(ValueError::Custom(format!(
-                "a record keeps at most {RECORD_WRITES} separately changed fields, removed ones included; write the map \
-                 that holds them as one field, or keep them in a set or a table of their own"
-            )));
-        }
+        Self::check_writes(self.writes.len())?;
         self.trim();
         let mut stamps: Vec<Stamp> = Vec::new();
         for write in &self.writes {

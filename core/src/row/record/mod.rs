@@ -93,6 +93,13 @@ impl StampedRecord {
         Self::without_covered(writes)
     }
 
+    /// Its union with the live entries of a row. `None` if they have or cover all its writes.
+    pub fn added_to(self, entries: &[Entry]) -> Option<Self> {
+        let Some(here) = Self::of(entries) else { return Some(self) };
+        let united = here.clone().unite(self);
+        (!united.stamps().eq(here.stamps()) || united.fields() != here.fields()).then_some(united)
+    }
+
     /// Takes writes with ascending paths.
     fn without_covered(all: Vec<StampedEdit>) -> Self {
         let mut writes: Vec<StampedEdit> = Vec::with_capacity(all.len());
