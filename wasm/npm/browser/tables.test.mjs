@@ -11,7 +11,7 @@ test("two pages and a node edit different fields of 1,000 tasks apart, and all e
   const [{ hub, ticket }, server] = [await withBoard(t), await serve()];
   t.after(() => server.close());
   const batch = (line) => hub.feed(Array.from({ length: TASKS }, (_, n) => JSON.stringify(line(n))).join("\n"), "batch", "board");
-  await batch((n) => ({ table: "tasks", insert: `t${n}`, value: { n, title: "Plan", done: false, owner: null } }));
+  await batch((n) => ({ table: "tasks", insert: `t${n}`, record: { n, title: "Plan", done: false, owner: null } }));
   const pages = [];
   for (const name of ["ada", "bo"]) {
     const it = await page(t, await launch(t, await profile(t)), server.url);
@@ -27,7 +27,7 @@ test("two pages and a node edit different fields of 1,000 tasks apart, and all e
   const each = (change) => `(async () => { await Promise.all([...board.tasks.value].map(([key, { n }]) => ${change})); })()`;
   await pages[0].evaluate(each("board.tasks.patch(key, { done: true })"));
   await pages[1].evaluate(each("board.tasks.update(key, (task) => ({ ...task, title: `Ship ${n}` }))"));
-  await batch((n) => ({ table: "tasks", patch: `t${n}`, value: { owner: "cy" } }));
+  await batch((n) => ({ table: "tasks", patch: `t${n}`, record: { owner: "cy" } }));
   assert.deepEqual(await pages[0].evaluate("board.tasks.get('t7')"), { n: 7, title: "Plan", done: true, owner: null }, "they are apart");
 
   for (const it of pages) await it.evaluate("db.resume()");
