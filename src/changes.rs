@@ -94,7 +94,7 @@ fn report(changes: impl Iterator<Item = Result<Change>>, mut has_missed: bool) -
 /// The user-visible key of a row within its object.
 pub(crate) fn key_of(row: &RowKey) -> Option<Value> {
     match row.kind() {
-        Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE => decode_element(row.element()).ok(),
+        Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE | Kind::FENCED => decode_element(row.element()).ok(),
         Kind::LIST => ListView::item_of(row).map(|id| Value::from(id.to_string())),
         Kind::LOG => Place::from_bytes(row.element()).map(|place| Value::from(place.to_string())),
         Kind::QUEUE => JobId::of(row).map(|(id, _)| Value::from(id.to_string())),

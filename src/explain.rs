@@ -181,7 +181,7 @@ impl Space {
             _ => "",
         };
         Ok(match kind {
-            Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE => encode_element(key).ok(),
+            Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE | Kind::FENCED => encode_element(key).ok(),
             Kind::LOG => text.parse::<Place>().ok().map(|place| place.to_bytes().to_vec()),
             Kind::QUEUE => text.parse::<JobId>().ok().map(|job| job.as_bytes().to_vec()),
             Kind::LIST => {
@@ -253,6 +253,9 @@ const fn rule(kind: Kind) -> &'static str {
             "a write takes the place of what its writer had seen; writes made apart all show"
         }
         Kind::OR_SET => "an element is in the set while it has an addition that no removal had seen",
+        Kind::FENCED => {
+            "each key is a fencing token; the newest value of the highest token shows, whatever the times"
+        }
         Kind::FLAG => "the flag is on while it has an enable that no disable had seen",
         Kind::PN_COUNTER | Kind::G_COUNTER => "the value is the sum of what each device has added",
         Kind::BOUNDED_COUNTER => {

@@ -9,6 +9,8 @@ pub mod as_time;
 mod batch;
 mod causal;
 mod changes;
+#[cfg(not(target_family = "wasm"))]
+pub mod claims;
 mod commit;
 #[cfg(not(target_family = "wasm"))]
 mod copy;
@@ -45,6 +47,7 @@ mod workflow;
 
 /// Runs the Rust examples of pages under docs/ as doctests.
 #[cfg(doctest)]
+#[doc = include_str!("../docs/agreement.md")]
 #[doc = include_str!("../docs/embedding.md")]
 #[doc = include_str!("../docs/reach.md")]
 #[doc = include_str!("../docs/services.md")]
@@ -66,7 +69,7 @@ pub use explain::{Author, Ended, Explained, Why, Wrote};
 pub use feed::{Anew, Changed, Feed, Page, Scope, Shown, SnapshotPages, Step};
 pub use fork_conflicts::Lost;
 pub use handles::{
-    Adopted, BoundedCounter, Checkpoints, Counter, Duplicate, Flag, Index, Job, Line, List, LiveMap,
+    Adopted, BoundedCounter, Checkpoints, Counter, Duplicate, Fenced, Flag, Index, Job, Line, List, LiveMap,
     LiveQuery, Log, Map, MultiRegister, Plan, Query, Queue, RecordPage, RecordScan, Register, ResultChange,
     RowChange, RowChanges, Set, Table, TableBatch, TableQuery, Trim, Unreadable,
 };

@@ -10,6 +10,7 @@
 //! | [`doctor`] | the checks of the data directory |
 //! | [`dispatch`] | the choice between the running node and a node in this process |
 //! | [`serve`] | the running node |
+//! | [`agreeing`] | its part in a group of hubs |
 //! | [`socket`] | commands through a running node |
 //! | [`gateway`] | the data of a running node over HTTP |
 //! | [`commands`] | what each command does to a node, as JSON values |
@@ -23,6 +24,7 @@
 //! | [`failure`], [`phrases`], [`heap`] | exit codes; text for several modules; the allocator's setup |
 
 mod access;
+mod agreeing;
 mod answer;
 mod arguments;
 mod commands;

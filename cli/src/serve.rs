@@ -14,6 +14,7 @@ use rejoin_demo::StopSignals;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
+use crate::agreeing::Agreeing;
 use crate::arguments::{self, Serve};
 use crate::failure::{Failure, LOCK_PAUSE, LOCK_RETRIES, talk};
 use crate::gateway::{self, Gateway};
@@ -64,6 +65,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
     for (space, why) in node.unusable() {
         talk(&format!("the space {space} cannot be used: {why}"));
     }
+    let agreeing = Agreeing::start(data, &node, &options.agree).await?;
     let mut socket = Socket::open(data)?;
     if reader == Reader::Person {
         print(&greeting(&node.list_spaces().iter().map(|space| space.name.as_str()).collect::<Vec<_>>()));
@@ -75,10 +77,12 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         () = answer(endpoint, &node) => {}
         () = tell_incidents(&node, &listens, reader) => {}
         () = tell_full(&node, reader) => {}
+        () = agreeing.watch() => {}
         () = socket.serve(&node) => {}
         _ = signals.received() => {}
     }
     drop(socket);
+    agreeing.stop().await;
     node.close().await?;
     Ok(())
 }

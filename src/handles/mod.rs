@@ -8,6 +8,7 @@ mod counter;
 mod decode;
 #[cfg(feature = "document")]
 mod document;
+mod fenced;
 mod fields;
 mod flag;
 mod fold;
@@ -45,6 +46,7 @@ pub use decode::Unreadable;
 pub(crate) use decode::{Decoder, Readable, whole};
 #[cfg(feature = "document")]
 pub use document::Document;
+pub use fenced::Fenced;
 pub use flag::Flag;
 pub use fold::Checkpoints;
 pub use index::{Index, Query};

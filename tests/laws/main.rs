@@ -6,7 +6,7 @@ mod planted;
 mod tables;
 
 use rejoin_core::crdt::{
-    BoundedCounterView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,
+    BoundedCounterView, FencedView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,
     MvRegisterView, OrSetView, PnCounterView, QueueView,
 };
 use rejoin_core::laws::{CASES, Lawful, check_laws, violation};
@@ -56,6 +56,11 @@ fn mv_register() {
 #[test]
 fn queue() {
     check::<QueueView>();
+}
+
+#[test]
+fn fenced() {
+    check::<FencedView>();
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::ops::ControlFlow;
 
 use rejoin_core::codec::{decode, encode};
 use rejoin_core::crdt::{
-    BoundedCounterView, Draft, FlagView, GCounterView, JobId, LwwMapView, LwwRegisterView, MvRegisterView,
-    OnceKey, OrSetView, PnCounterView, QueueView,
+    BoundedCounterView, Draft, FencedView, FlagView, GCounterView, JobId, LwwMapView, LwwRegisterView,
+    MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
 };
 use rejoin_core::laws::{
     BoundedUpdate, CASES, GCounterUpdate, JobAct, Lawful, MapUpdate, PATH, PnCounterUpdate, QueueUpdate,
@@ -409,6 +409,14 @@ mistakes! {
     a_multi_value_register_with_one_value: OneValue in MvRegisterView, breaks "meaning" {
         fn read(rows: &Rows) -> Vec<Value> {
             MvRegisterView::read(rows).into_iter().take(1).collect()
+        }
+    }
+
+    /// The newest write shows, whatever its token.
+    a_fenced_value_that_follows_the_clock: NoFence in FencedView, breaks "meaning" {
+        fn read(rows: &Rows) -> Option<(u64, Value)> {
+            let all = entries(FencedView::at(PATH).unwrap().object(), rows).concat();
+            Some((FencedView::read(rows)?.0, value(all.iter().max_by_key(|entry| entry.rank())?)))
         }
     }
 

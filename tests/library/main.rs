@@ -10,6 +10,7 @@ mod consistency;
 mod documents;
 mod dormant;
 mod expiry;
+mod fenced;
 mod folds;
 mod gateway;
 mod kinds;

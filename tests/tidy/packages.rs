@@ -17,7 +17,11 @@ const MAY_USE: &[(&str, &[&str], &[&str])] = &[
     ("rejoin-same", &["rejoin-core", "rejoin-sim"], &[]),
     ("rejoin-agree", &["rejoin", "rejoin-core", "rejoin-net"], &["rejoin", "rejoin-testkit"]),
     ("rejoin-demo", &[], &[]),
-    ("rejoin-cli", &["rejoin", "rejoin-core", "rejoin-demo", "rejoin-net"], &["rejoin-testkit"]),
+    (
+        "rejoin-cli",
+        &["rejoin", "rejoin-agree", "rejoin-core", "rejoin-demo", "rejoin-net"],
+        &["rejoin-testkit"],
+    ),
     ("rejoin-desktop", &["rejoin"], &[]),
     ("rejoin-fuzz", &["rejoin"], &[]),
     ("rejoin-released", &["rejoin", "rejoin-core", "rejoin-net", "rejoin-sim"], &[]),

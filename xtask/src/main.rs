@@ -76,7 +76,7 @@ Show
 
 /// Real processes under faults, at full length.
 const LAB: &str = "REJOIN_LAB_PARTITIONS=10 REJOIN_LAB_SECONDS=30 REJOIN_LAB_KILLS=50 REJOIN_LAB_ROWS=100000 \
-     REJOIN_LAB_CHANGES=1000 REJOIN_LAB_INTERRUPTIONS=20 REJOIN_LAB_STREAMED=1000000 \
+     REJOIN_LAB_CHANGES=1000 REJOIN_LAB_INTERRUPTIONS=20 REJOIN_LAB_STREAMED=1000000 REJOIN_LAB_FAULTS=1000 \
      cargo test --test lab -- --nocapture --test-threads 1";
 
 /// A hub with very many sleeping spaces, with the optimised command.

@@ -84,6 +84,7 @@ const LINTED: &str = "--locked --workspace --exclude rejoin-released --all-featu
 
 fn clippy(top: &Path) -> Result<(), String> {
     check(top, &format!("cargo clippy {LINTED} --all-targets -- -D warnings"))?;
+    check(top, "cargo check --locked -p rejoin-cli --no-default-features")?;
     check(top, "cargo check --locked -p rejoin-core --no-default-features")
 }
 

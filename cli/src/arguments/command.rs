@@ -9,6 +9,7 @@ use clap_complete::Shell;
 use rejoin::{Multiaddr, PeerId, Role, Ticket};
 
 use super::access::{Access, Http};
+use super::agreement::{Agree, Claim, ClaimAction, Fenced};
 use super::files::{Backup, Batch, Import, Merge, Restore};
 use super::history::{Adopt, Feed, Revoke};
 use super::objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
@@ -215,6 +216,14 @@ the ids of others.")]
     /// Read and write a single value.
     #[command(subcommand)]
     Register(Register),
+    /// Read and write a value where the highest token wins. A deposed leader's late write loses.
+    #[command(subcommand)]
+    Fenced(Fenced),
+    /// Take a unique name or a lock, or elect a leader.
+    Claim(Claim),
+    /// Manage the group of hubs that grants claims. Run it on one of them.
+    #[command(subcommand)]
+    Agree(Agree),
     /// Read and change an ordered list.
     #[command(subcommand)]
     List(List),
@@ -392,6 +401,10 @@ pub(crate) struct Serve {
     /// Let unused spaces sleep, and keep at most N of them open. For a hub with very many spaces; try 500.
     #[arg(long, value_name = "N")]
     pub(crate) awake: Option<usize>,
+    /// Grant claims together with these hubs, separated by commas. A list with this hub founds a group; one without waits for
+    /// `rejoin agree add`.
+    #[arg(long, value_name = "MULTIADDR", value_delimiter = ',')]
+    pub(crate) agree: Vec<Multiaddr>,
     /// Do not look for peers on the local network.
     #[arg(long)]
     pub(crate) no_mdns: bool,
@@ -440,6 +453,7 @@ impl Command {
             Self::Queue(command) => Some(command.target()),
             Self::Doc(command) => Some(command.target()),
             Self::Register(command) => Some(command.target()),
+            Self::Fenced(Fenced::Put { target, .. } | Fenced::Get { target }) => Some(target),
             _ => None,
         }
     }
@@ -452,6 +466,7 @@ impl Command {
             self,
             Self::Sync { .. }
                 | Self::Watch { .. }
+                | Self::Claim(_)
                 | Self::Doctor
                 | Self::Leave { tell: Some(_), .. }
                 | Self::Join { wait: true, .. }
@@ -460,7 +475,7 @@ impl Command {
 
     /// Whether the command runs until it is stopped. It must then let other commands use its node.
     pub(crate) fn is_long(&self) -> bool {
-        matches!(self, Self::Watch { .. })
+        matches!(self, Self::Watch { .. } | Self::Claim(Claim { action: ClaimAction::Lead { .. }, .. }))
     }
 
     /// The backup file to verify, which needs no node.

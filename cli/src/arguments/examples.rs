@@ -128,6 +128,32 @@ register get board/title
 register get board/title --json
 register conflicts board/title
 register conflicts board/title --json
+fenced put board/report 7 'all is well'     # 7 is the token of a claim
+fenced put board/report 7 '{"open":3}'
+fenced get board/report
+fenced get board/report --json              # with its token
+claim take names/ada --holder user-17       # until it is released
+claim take locks/backup --ttl 30s --at /dns4/a.example.org/tcp/7000/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN
+claim renew locks/backup 7 --ttl 30s
+claim renew locks/backup 7 --ttl 1h --holder night-job
+claim release names/ada --holder user-17
+claim release names/ada --force             # on a hub, for a holder that is gone
+claim get names/ada
+claim get locks/backup --json
+claim lead reports
+claim lead reports --ttl 30s --json
+agree status
+agree status --json
+agree add /dns4/d.example.org/tcp/7000/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN
+agree add /ip4/10.0.0.4/tcp/7000/p2p/12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN --json
+agree remove 12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN
+agree remove 12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN --json
+agree allow 12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN
+agree allow --anyone                        # for hubs in a private network
+agree deny 12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN
+agree deny --anyone
+agree skip 1000000
+agree skip 1000000 --json
 list push board/steps build
 list push board/steps '{"do":"ship"}'
 list insert board/steps 0 plan

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, ColorChoice, Parser};
 use rejoin::{Quorum, Token};
 
+use super::agreement::Fenced;
 use super::command::Command;
 use super::files::{Batch, Import};
 use super::objects::{Doc, List, Log, Map, Query, Queue, Register, Set};
@@ -47,7 +48,7 @@ pub(crate) struct RequestArguments {
     /// Wait until the change is on the disks of this many connected devices. Also takes a peer id, or `majority` (see `voters`).
     #[arg(long, global = true, value_name = "DEVICES", help_heading = EVERYWHERE)]
     pub(crate) confirm: Option<Quorum>,
-    /// How long --confirm, --after, --read-from and `join` wait.
+    /// How long --confirm, --after, --read-from, `join` and `claim` wait.
     #[arg(long, global = true, value_name = "SECONDS", default_value_t = 10, help_heading = EVERYWHERE)]
     pub(crate) within: u64,
     /// First wait until this device has the changes that a token from another device names.
@@ -85,6 +86,7 @@ impl RequestArguments {
             }
             Command::Map(Map::Put { value, .. })
             | Command::Register(Register::Put { value, .. })
+            | Command::Fenced(Fenced::Put { value, .. })
             | Command::List(
                 List::Push { value, .. } | List::Insert { value, .. } | List::Set { value, .. },
             )

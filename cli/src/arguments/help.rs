@@ -13,7 +13,7 @@ const COMMON: [&str; 10] =
     ["new", "table", "ls", "ticket", "join", "serve", "sync", "status", "backup", "doctor"];
 
 /// Every command, by task.
-const TASKS: [(&str, &[&str]); 9] = [
+const TASKS: [(&str, &[&str]); 10] = [
     ("Create and share", &["new", "ticket", "join", "serve", "sync"]),
     (
         "Read and write",
@@ -22,6 +22,7 @@ const TASKS: [(&str, &[&str]); 9] = [
     ("Inspect", &["status", "peers", "here", "services", "spaces", "ls", "explain", "diff", "doctor"]),
     ("Many rows at once", &["import", "export", "batch", "query", "merge"]),
     ("Follow and undo changes", &["watch", "feed", "undo", "redo", "token", "forget-once"]),
+    ("Names, locks and leaders", &["claim", "fenced", "agree"]),
     ("Closed spaces", &["members", "invitations", "rename", "quota", "revoke", "adopt"]),
     ("Back up and recover", &["voters", "backup", "restore", "verify", "salvage", "lost", "record"]),
     ("This device", &["init", "protect", "access", "leave", "forget", "purge"]),

@@ -1,6 +1,7 @@
 //! The arguments of the command, their help, and the settings from the environment.
 
 mod access;
+mod agreement;
 mod command;
 mod environment;
 mod examples;
@@ -13,6 +14,7 @@ pub(crate) mod table;
 mod values;
 
 pub(crate) use access::{Access, Http, NewAccess};
+pub(crate) use agreement::{Agree, Claim, ClaimAction, Fenced, Holder};
 pub(crate) use command::{Command, Serve};
 pub(crate) use environment::{default_directory, tuned};
 pub(crate) use files::{Backup, Batch, Import, Merge, Restore};

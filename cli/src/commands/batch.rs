@@ -27,6 +27,7 @@ pub(crate) enum Act {
     Decrement { bounded: String, take: u64 },
     Transfer { bounded: String, give: u64, to: Whole },
     Set { register: String, put: Value },
+    Fence { fenced: String, token: u64, put: Value },
     Push { list: String, push: Value },
     Append { log: String, append: Value },
     Create { table: String, insert: Value, record: Record },
@@ -72,6 +73,7 @@ impl Act {
             | Self::Decrement { bounded, .. }
             | Self::Transfer { bounded, .. } => bounded,
             Self::Set { register, .. } => register,
+            Self::Fence { fenced, .. } => fenced,
             Self::Push { list, .. } => list,
             Self::Append { log, .. } => log,
             Self::Create { table, .. }
@@ -95,6 +97,9 @@ impl Act {
                 batch.transfer(&space.bounded_counter(&bounded), &to.0, give);
             }
             Self::Set { register, put } => batch.set(&space.register::<Value>(&register), put),
+            Self::Fence { fenced, token, put } => {
+                _ = batch.set_fenced(&space.fenced::<Value>(&fenced), token, put)
+            }
             Self::Push { list, push } => batch.push(&space.list::<Value>(&list), push),
             Self::Append { log, append } => batch.append(&space.log::<Value>(&log), append),
             Self::Create { table, insert, record } => Change::Insert(record.0).apply(batch, &table, &insert),
@@ -113,7 +118,7 @@ impl Act {
 }
 
 /// The valid field combinations for each kind of object. They must match [`Act`].
-const FORMS: [(&str, &[&[&str]]); 8] = [
+const FORMS: [(&str, &[&[&str]]); 9] = [
     ("map", &[&["put", "value"], &["rm"]]),
     ("set", &[&["add"], &["rm"]]),
     ("counter", &[&["add"]]),
@@ -132,6 +137,7 @@ const FORMS: [(&str, &[&[&str]]); 8] = [
             &["rm"],
         ],
     ),
+    ("fenced", &[&["token", "put"]]),
 ];
 
 /// Explains why a line is not an [`Act`], and names the wrong field. The error of an untagged enum does not.
@@ -168,6 +174,9 @@ fn what_is_wrong(line: &Json) -> String {
     }
     if object == "table" {
         return "`record` must be a JSON object, and `at` or `unset` a field such as \"tags\" or \"tags/red\"".into();
+    }
+    if object == "fenced" {
+        return "`token` must be a whole number of at least 0".into();
     }
     if object == "bounded" {
         return "the amount of a bounded counter must be a whole number of at least 0, and `to` a full id"

@@ -38,20 +38,26 @@ pub(super) fn explain(node: &Node, asked: &Explain, answer: &mut Answer<'_>) -> 
 
 fn explained(space: &Space, object: &Explained, peer: Option<&PeerId>) -> Value {
     let Explained { kind, path, rule, rows, more, since, .. } = object;
+    // Of a fenced value, only the row of the highest token shows.
+    let fence = (*kind == Kind::FENCED).then(|| space.fenced::<rejoin::Value>(path).get().ok().flatten());
+    let token = |why: &Why| why.key.as_ref()?.as_i64()?.try_into().ok();
+    let shows =
+        |why: &Why| fence.as_ref().is_none_or(|shown| shown.as_ref().map(|shown| shown.0) == token(why));
     json!({
         "space": space.name(), "path": path, "kind": kind.to_string(), "rule": rule,
-        "rows": rows.iter().map(|why| row(space, *kind, why, peer)).collect::<Vec<_>>(),
+        "rows": rows.iter().map(|why| row(space, *kind, (why, shows(why)), peer)).collect::<Vec<_>>(),
         "more": more, "since": since.map(|since| since.millis()),
     })
 }
 
-fn row(space: &Space, kind: Kind, why: &Why, peer: Option<&PeerId>) -> Value {
+fn row(space: &Space, kind: Kind, (why, shows): (&Why, bool), peer: Option<&PeerId>) -> Value {
     let Why { key, part, live, gone } = why;
     // In these kinds, only the winner is visible. In the others, every live entry counts.
-    let one_shows = [Kind::LWW_MAP, Kind::LWW_REGISTER, Kind::LIST, Kind::QUEUE].contains(&kind);
+    let one_shows =
+        [Kind::LWW_MAP, Kind::LWW_REGISTER, Kind::LIST, Kind::QUEUE, Kind::FENCED].contains(&kind);
     let live = live.iter().map(|wrote| {
         let mut said = write(wrote);
-        said["shows"] = (wrote.value == live[0].value || !one_shows).into();
+        said["shows"] = (shows && (wrote.value == live[0].value || !one_shows)).into();
         said["elsewhere"] = space.is_elsewhere(&wrote.dot).into();
         said["peers"] = standings(space, wrote, peer);
         said

@@ -4,8 +4,8 @@ use std::ops::ControlFlow;
 
 use rejoin::core::crdt::document::{self, Loaded};
 use rejoin::core::crdt::{
-    BoundedCounterView, DocumentView, FlagView, GCounterView, Keys, ListView, LogView, LwwMapView,
-    LwwRegisterView, MvRegisterView, OrSetView, PnCounterView, QueueView,
+    BoundedCounterView, DocumentView, FencedView, FlagView, GCounterView, Keys, ListView, LogView,
+    LwwMapView, LwwRegisterView, MvRegisterView, OrSetView, PnCounterView, QueueView,
 };
 use rejoin::core::row::{Kind, Object, ReadRows};
 use rejoin::core::value::decode_element;
@@ -100,6 +100,11 @@ impl Out<'_, '_> {
             Kind::BOUNDED_COUNTER => json!(BoundedCounterView::at(path)?.value(rows)?),
             Kind::LWW_REGISTER => json!(LwwRegisterView::at(path)?.get(rows)?),
             Kind::MV_REGISTER => json!(Value::distinct(MvRegisterView::at(path)?.values(rows)?)),
+            Kind::FENCED => json!(
+                FencedView::at(path)?
+                    .get(rows)?
+                    .map(|(token, value)| json!({ "token": token, "value": value }))
+            ),
             Kind::FLAG => json!(FlagView::at(path)?.is_enabled(rows)?),
             Kind::DOCUMENT => {
                 json!(document::value(load(snapshot, path)?.doc(), "")?.as_ref().map(documents::as_json))

@@ -6,6 +6,7 @@ pub(crate) mod backup;
 mod batch;
 mod bounded;
 mod check;
+mod claims;
 mod confirm;
 mod copy;
 mod data;
@@ -14,6 +15,7 @@ mod documents;
 mod explain;
 mod export;
 mod feed;
+mod fenced;
 mod import;
 mod members;
 mod progress;
@@ -181,7 +183,7 @@ async fn perform(
     Ok(())
 }
 
-/// The commands for files, and those of each data type.
+/// The commands for files and claims, and those of each data type.
 async fn with_data(
     node: &Node,
     request: &Request,
@@ -218,6 +220,9 @@ async fn with_data(
         Command::Doc(command) => {
             documents::doc(node, command, request.input.as_deref(), receipt, answer).await
         }
+        Command::Fenced(command) => fenced::fenced(node, command, receipt, answer).await,
+        Command::Claim(asked) => claims::claim(node, asked, request.arguments.within, answer).await,
+        Command::Agree(command) => claims::agree(node, command, request.arguments.within, answer).await,
         Command::Register(command) => data::register(node, command, receipt, answer).await,
         _ => Err(Failure::usage("this command cannot run through a node's socket: run it directly".into())),
     }

@@ -64,7 +64,11 @@ pub(crate) fn begin(log: Option<Format>) -> Result<Option<Exporter>, Failure> {
 fn levels() -> Result<Targets, Failure> {
     match std::env::var(LEVELS) {
         Ok(levels) => levels.parse().map_err(|error| Failure::usage(format!("{LEVELS}={levels}: {error}"))),
-        Err(_) => Ok(Targets::new().with_default(LevelFilter::INFO).with_target(TARGET, LevelFilter::DEBUG)),
+        // openraft reports each heartbeat that fails as an error.
+        Err(_) => Ok(Targets::new()
+            .with_default(LevelFilter::INFO)
+            .with_target(TARGET, LevelFilter::DEBUG)
+            .with_target("openraft", LevelFilter::OFF)),
     }
 }
 

@@ -5,9 +5,11 @@ use serde_json::Value;
 
 use super::look::{Look, Tone};
 use super::values::{data, items, lines, member, plain, when};
-use super::{code, explain, records, status, table};
+use super::{agreement, code, explain, records, status, table};
 use crate::arguments::table::Table;
-use crate::arguments::{Access, Bounded, Command, Counter, Doc, List, Log, Map, Queue, Register, Set};
+use crate::arguments::{
+    Access, Bounded, ClaimAction, Command, Counter, Doc, List, Log, Map, Queue, Register, Set,
+};
 use crate::phrases::count;
 
 /// How the values of one command are shown.
@@ -22,6 +24,10 @@ pub(crate) enum Render {
     Field(&'static str),
     /// One line per item, with tabs between its fields.
     Table(&'static [&'static str]),
+    /// Some fields of the value, with tabs between them.
+    Fields(&'static [&'static str]),
+    /// The hubs that agree on claims.
+    Group,
     /// One line per element.
     List,
     /// The records of a table.
@@ -118,6 +124,14 @@ const fn of_object(command: &Command) -> Render {
         Command::Map(_) | Command::Register(Register::Put { .. } | Register::Get { .. }) => {
             Render::Field("value")
         }
+        Command::Fenced(_) => Render::Field("value"),
+        Command::Claim(asked) => Render::Fields(match asked.action {
+            ClaimAction::Take { .. } | ClaimAction::Renew { .. } => &["token"],
+            ClaimAction::Release { .. } => &["released"],
+            ClaimAction::Get { .. } => &["holder", "token", "remaining_ms"],
+            ClaimAction::Lead { .. } => &["event", "token"],
+        }),
+        Command::Agree(_) => Render::Group,
         Command::List(List::Ls { .. }) => Render::Table(&["value"]),
         Command::List(_) => Render::Field("value"),
         Command::Log(Log::Append { .. }) => Render::Field("place"),
@@ -150,7 +164,7 @@ const fn of_table(command: &Table) -> Render {
 
 impl Render {
     pub(super) fn text(self, value: &Value, look: Look) -> String {
-        // What --token adds to the answer of any command.
+        // What --token adds to the answer of any command. A fencing token is a number.
         if let (
             Some(token),
             Self::Field(_)
@@ -162,7 +176,7 @@ impl Render {
             | Self::Explained
             | Self::Imported
             | Self::Copied { .. },
-        ) = (value.get("token"), self)
+        ) = (value.get("token").filter(|token| token.is_string()), self)
         {
             return plain(token);
         }
@@ -174,6 +188,8 @@ impl Render {
                 code::code(&ticket).map_or_else(|| ticket.clone(), |code| format!("{code}\n{ticket}"))
             }
             Self::Field(field) => look.visible(data(&value[field])),
+            Self::Fields(names) => look.visible(agreement::fields(value, names)),
+            Self::Group => look.visible(agreement::group(value)),
             Self::List => look.visible(lines(value, data)),
             Self::Table(fields) if look.width.is_some() => for_people(items(value), fields, look),
             Self::Table(fields) => lines(value, |item| {

@@ -1,5 +1,6 @@
 //! Answers as text: tab-separated lines for a pipe, tables and colours for a terminal.
 
+mod agreement;
 mod code;
 mod explain;
 mod layout;

@@ -7,6 +7,7 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
+#[derive(Clone)]
 pub(crate) struct Forwarder {
     port: u16,
     cut: Arc<AtomicBool>,
@@ -16,24 +17,49 @@ pub(crate) struct Forwarder {
 impl Forwarder {
     /// Forwards from a port of its own to `to`.
     pub(crate) fn start(to: u16) -> Self {
+        Self::behind_one_port(to, 1, |_| Some(0)).remove(0)
+    }
+
+    /// One forwarder for each of these source ports, all behind one port. A node dials from the port that it listens on.
+    ///
+    /// Connections from other ports are closed, so that the node dials again.
+    pub(crate) fn by_source(to: u16, sources: &[u16]) -> Vec<Self> {
+        let sources = sources.to_vec();
+        Self::behind_one_port(to, sources.len(), move |from| {
+            sources.iter().position(|source| *source == from)
+        })
+    }
+
+    fn behind_one_port(
+        to: u16,
+        count: usize,
+        choose: impl Fn(u16) -> Option<usize> + Send + 'static,
+    ) -> Vec<Self> {
         let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
         let port = listener.local_addr().expect("bound").port();
-        let (cut, open) = (Arc::new(AtomicBool::new(false)), Arc::new(Mutex::new(Vec::new())));
-        let forwarder = Self { port, cut: cut.clone(), open: open.clone() };
+        let all: Vec<Self> =
+            (0..count).map(|_| Self { port, cut: Arc::default(), open: Arc::default() }).collect();
+        let forwarders = all.clone();
         thread::spawn(move || {
             for dialled in listener.incoming().flatten() {
-                let Ok(onward) = TcpStream::connect(("127.0.0.1", to)) else { continue };
-                let ends = [dialled, onward].map(|end| (end.try_clone(), end));
-                let [(Ok(from_a), a), (Ok(from_b), b)] = ends else { continue };
-                let kept = [a.try_clone(), b.try_clone()].into_iter().flatten();
-                open.lock().expect("no thread panics with it").extend(kept);
-                let cut_too = cut.clone();
-                thread::spawn(move || pump(from_a, b, &cut_too));
-                let cut_too = cut.clone();
-                thread::spawn(move || pump(from_b, a, &cut_too));
+                if let Some(chosen) = dialled.peer_addr().ok().and_then(|from| choose(from.port())) {
+                    // A failure closes the connection.
+                    let _ = forwarders[chosen].forward(dialled, to);
+                }
             }
         });
-        forwarder
+        all
+    }
+
+    fn forward(&self, dialled: TcpStream, to: u16) -> std::io::Result<()> {
+        let onward = TcpStream::connect(("127.0.0.1", to))?;
+        for (from, to) in [(&dialled, &onward), (&onward, &dialled)] {
+            to.set_nodelay(true)?;
+            self.open.lock().expect("no thread panics with it").push(from.try_clone()?);
+            let (from, to, cut) = (from.try_clone()?, to.try_clone()?, self.cut.clone());
+            thread::spawn(move || pump(from, to, &cut));
+        }
+        Ok(())
     }
 
     pub(crate) fn port(&self) -> u16 {

@@ -2,6 +2,7 @@
 //!
 //! The default sizes are small. `cargo xtask lab` sets large ones through the environment.
 
+mod agreement;
 mod asleep;
 mod forwarder;
 mod memory;

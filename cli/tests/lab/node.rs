@@ -7,6 +7,7 @@ use std::process::{Child, Command, Output, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rejoin_testkit::setting;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -19,7 +20,9 @@ pub(crate) struct Node {
 }
 
 fn command(data: &Path, arguments: &[&str]) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rejoin"));
+    // A long run takes a copy of the program, which builds do not replace.
+    let mut command =
+        Command::new(setting("REJOIN_LAB_PROGRAM", PathBuf::from(env!("CARGO_BIN_EXE_rejoin"))));
     command.arg("--data").arg(data).args(["--json"]).args(arguments);
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     command

@@ -107,6 +107,7 @@ fn import_accepts_the_export_of_every_kind() {
         { "path": "j", "kind": "multi-register", "value": ["x"] },
         { "path": "k", "kind": "register", "value": "title" },
         { "path": "l", "kind": "set", "value": [7, "red"] },
+        { "path": "l2", "kind": "fenced", "value": { "token": 7, "value": { "open": 3 } } },
     ]);
     home.piped("import board -", objects.to_string()).fine();
     assert_eq!(home.line("export board").fine(), format!("{objects:#}\n"));

@@ -31,6 +31,7 @@
 
 mod backup;
 mod bounded;
+mod claims;
 mod closed;
 mod collector;
 mod damage;

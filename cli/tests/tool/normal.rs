@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Fields whose numbers depend on the time or on the network.
-const NUMBERS: [(&str, &str); 17] = [
+const NUMBERS: [(&str, &str); 19] = [
     ("time", "<ms>"),
     ("since", "<ms>"),
     ("proven_at", "<ms>"),
@@ -13,6 +13,8 @@ const NUMBERS: [(&str, &str); 17] = [
     ("until", "<ms>"),
     ("expires", "<ms>"),
     ("unsynced_since", "<ms>"),
+    ("remaining_ms", "<ms>"),
+    ("log_entries", "<n>"),
     ("bytes", "<bytes>"),
     ("bytes_in", "<bytes>"),
     ("bytes_out", "<bytes>"),

@@ -187,6 +187,17 @@ const TOGETHER: [&str; 16] = [
 const ON_FILES: [&str; 6] =
     ["backup", "backup-one", "verify-backup", "verify-no-backup", "restore-one", "salvage"];
 
+/// The fixtures of a hub that grants claims.
+const AGREEING: [(&str, &[&str]); 7] = [
+    ("claim-take", &["claim", "take", "names/ada", "--within", "60"]),
+    ("claim-get", &["claim", "get", "names/ada"]),
+    ("claim-renew", &["claim", "renew", "names/ada", "1", "--ttl", "1h"]),
+    ("claim-release", &["claim", "release", "names/ada"]),
+    ("agree-status", &["agree", "status"]),
+    ("fenced-put", &["fenced", "put", "board/report", "1", "done"]),
+    ("fenced-get", &["fenced", "get", "board/report"]),
+];
+
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/cli")
 }
@@ -227,6 +238,14 @@ fn commands_print_the_same_shapes_through_a_running_node() {
     let serving = home.serve(&[]);
     run_script(&home);
     assert_ne!(home.json(&["status"])["addresses"], json!([]), "it says where it listens");
+    serving.stop();
+}
+
+#[test]
+fn an_agreeing_hub_prints_its_shapes() {
+    let home = Home::with_space("board");
+    let serving = crate::claims::serve_alone(&home);
+    AGREEING.iter().for_each(|(name, arguments)| check(name, arguments, None, &[home.json(arguments)]));
     serving.stop();
 }
 
@@ -326,6 +345,7 @@ fn every_command_has_a_fixture_and_every_fixture_a_command() {
         .map(|(name, ..)| *name)
         .chain(TOGETHER)
         .chain(ON_FILES)
+        .chain(AGREEING.map(|(name, _)| name))
         .map(|name| format!("{name}.json"))
         .collect();
     let entries = fs::read_dir(folder()).expect("the fixtures");

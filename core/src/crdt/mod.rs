@@ -13,6 +13,7 @@
 //! | [`TableView`] | the key | the record, with a stamp for each change | the newest value of each field | an edit wins |
 //! | [`LwwRegisterView`] | | value | the newest value | put wins |
 //! | [`MvRegisterView`] | | value | all concurrent values | put wins |
+//! | [`FencedView`] | fencing token | value | the newest value of the highest token | only lower tokens are removed |
 //! | [`FlagView`] | | true or false | true if any entry is | enable wins |
 //! | [`BoundedCounterView`] | replica id, or two | running totals up and down, or given | the sum, never below 0 | nothing is removed |
 //! | [`ListView`] | item id | value and position; position after a move | items in order | an edit wins, a move does not |
@@ -41,6 +42,7 @@ mod counter;
 #[cfg(feature = "document")]
 pub mod document;
 mod draft;
+mod fenced;
 mod flag;
 mod list;
 mod log;
@@ -61,6 +63,7 @@ pub use counter::{GCounter, GCounterView, PnCounter, PnCounterView};
 #[cfg(feature = "document")]
 pub use document::{Document, DocumentView};
 pub use draft::Draft;
+pub use fenced::{Fenced, FencedView};
 pub use flag::{Flag, FlagView};
 pub use list::{Item, ItemId, List, ListView};
 pub use log::{Log, LogEntry, LogView, Place};

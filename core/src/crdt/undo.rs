@@ -19,6 +19,7 @@
 //! | bounded counter: add, take | an add only if the writer has enough rights; a take always |
 //! | bounded counter: transfer | not possible: the rights belong to the receiver |
 //! | idempotency keys | a key stays, because the action happened. A forgotten key is restored |
+//! | fenced value | restores the earlier value of the same token. The first write of a token stays, because a lower token could win again |
 //! | document | the host undoes text edits with `document/revert.rs`; other changes are not undone |
 //! | queue | not possible, as a worker may have done the job. A transaction with only queue rows is not recorded |
 //!
@@ -79,6 +80,9 @@ pub(crate) fn take_back<W: WriteRows>(rows: &mut W, act: &Act) -> Result<Undone,
 fn write_back<W: WriteRows>(rows: &mut W, did: &Did) -> Result<Fate, W::Error> {
     let key = did.key.clone();
     if key.kind() == Kind::ONCE && did.wrote.is_some() {
+        return Ok(Fate::Fixed);
+    }
+    if key.kind() == Kind::FENCED && (did.before.is_empty() || did.wrote.is_none()) {
         return Ok(Fate::Fixed);
     }
     let live = rows.entries(&key)?;

@@ -35,6 +35,7 @@ mod bounded;
 mod check;
 #[cfg(feature = "document")]
 mod document;
+mod fenced;
 mod history;
 mod models;
 mod queue;
@@ -49,6 +50,7 @@ use quickcheck::{Arbitrary, Gen};
 pub use bounded::BoundedUpdate;
 #[cfg(feature = "document")]
 pub use document::DocumentUpdate;
+pub use fenced::FencedUpdate;
 pub use history::{History, Record, Step, Write};
 pub use models::{
     FlagUpdate, GCounterUpdate, ListUpdate, LogUpdate, MapUpdate, PATH, PnCounterUpdate, RegisterUpdate,

@@ -235,9 +235,13 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
 /// The value and expiry in a payload. `None` for kinds where repeating a payload has a meaning, such as renewing a claim.
 fn plain_value<'a>(key: &RowKey, mut payload: &'a [u8]) -> Option<&'a [u8]> {
     match key.kind() {
-        Kind::LWW_MAP | Kind::LWW_REGISTER | Kind::MV_REGISTER | Kind::OR_SET | Kind::FLAG | Kind::TABLE => {
-            Some(payload)
-        }
+        Kind::LWW_MAP
+        | Kind::LWW_REGISTER
+        | Kind::MV_REGISTER
+        | Kind::OR_SET
+        | Kind::FLAG
+        | Kind::TABLE
+        | Kind::FENCED => Some(payload),
         // The value of an item follows its position.
         Kind::LIST if key.element().last() == Some(&1) => {
             let position = codec::number::take_length(&mut payload).ok()?;

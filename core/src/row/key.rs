@@ -54,9 +54,11 @@ impl Kind {
     pub const QUEUE: Self = Self(13);
     /// [`crate::crdt::Table`].
     pub const TABLE: Self = Self(14);
+    /// [`crate::crdt::Fenced`].
+    pub const FENCED: Self = Self(15);
 
     /// The kinds that this version knows, with their display names.
-    pub const KNOWN: [(Self, &'static str); 14] = [
+    pub const KNOWN: [(Self, &'static str); 15] = [
         (Self::PN_COUNTER, "counter"),
         (Self::G_COUNTER, "growing-counter"),
         (Self::OR_SET, "set"),
@@ -71,6 +73,7 @@ impl Kind {
         (Self::ONCE, "once"),
         (Self::QUEUE, "queue"),
         (Self::TABLE, "table"),
+        (Self::FENCED, "fenced"),
     ];
 
     /// Whether its elements are keys, of which all [spellings](crate::Value::spellings) name one row.

@@ -92,15 +92,38 @@ pub struct Kept {
 
 /// A request to the carrier.
 pub(crate) enum Command {
-    Listen { address: Multiaddr, answer: Answer<()> },
-    Dial { address: Multiaddr, answer: Answer<PeerId> },
-    Keep { address: Multiaddr },
-    Know { peer: PeerId },
+    Listen {
+        address: Multiaddr,
+        answer: Answer<()>,
+    },
+    Dial {
+        address: Multiaddr,
+        answer: Answer<PeerId>,
+    },
+    Keep {
+        address: Multiaddr,
+    },
+    #[cfg_attr(not(feature = "libp2p"), allow(dead_code, reason = "only libp2p has places"))]
+    Know {
+        peer: PeerId,
+    },
     Linger,
-    Publish { space: SpaceId, frame: Vec<u8> },
-    Judge { message: MessageId, from: PeerId, verdict: Verdict },
-    Pause { paused: bool, answer: Answer<()> },
-    Close { answer: oneshot::Sender<()> },
+    Publish {
+        space: SpaceId,
+        frame: Vec<u8>,
+    },
+    Judge {
+        message: MessageId,
+        from: PeerId,
+        verdict: Verdict,
+    },
+    Pause {
+        paused: bool,
+        answer: Answer<()>,
+    },
+    Close {
+        answer: oneshot::Sender<()>,
+    },
 }
 
 pub(crate) type Answer<T> = oneshot::Sender<Result<T, NetworkError>>;

@@ -27,7 +27,7 @@ pub fn owners_file(path: &Path, options: &mut OpenOptions) -> io::Result<File> {
 }
 
 /// Atomically renames a complete, synced file over `path`, and makes the rename durable.
-pub(crate) fn put_in_place(fresh: &Path, path: &Path) -> io::Result<()> {
+pub fn put_in_place(fresh: &Path, path: &Path) -> io::Result<()> {
     std::fs::rename(fresh, path)?;
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
     sync_folder(folder.unwrap_or_else(|| Path::new(".")))

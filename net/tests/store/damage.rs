@@ -12,7 +12,8 @@ use rejoin_net::store::{FORMAT, OpenError, OpenOptions, RedbStore, Writer};
 use rejoin_testkit::setting;
 
 use crate::disk::TestDisk;
-use crate::script::{Random, contents};
+use crate::random::Random;
+use crate::script::contents;
 
 pub(crate) const NOW: Now = Now { mono_ms: 0, wall_ms: 1_700_000_000_000 };
 

@@ -225,7 +225,7 @@ impl StorageBackend for TestDisk {
 /// Compares `Pages` with a plain byte vector, including earlier copies.
 #[test]
 fn pages_behave_like_a_byte_vector() {
-    let mut random = crate::script::Random(5);
+    let mut random = crate::random::Random(5);
     let (mut pages, mut bytes) = (Pages::default(), Vec::new());
     let mut copies = Vec::new();
     for turn in 0..400 {

@@ -8,5 +8,7 @@ mod disk;
 mod faults;
 mod files;
 mod packs;
+mod random;
+mod record;
 mod script;
 mod upgrade;

@@ -10,7 +10,8 @@ use rejoin_testkit::{sample_or, setting};
 
 use crate::conformance::{open, scanned};
 use crate::disk::TestDisk;
-use crate::script::{Random, contents};
+use crate::random::Random;
+use crate::script::contents;
 
 const KEYS: usize = 3000;
 

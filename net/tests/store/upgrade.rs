@@ -9,9 +9,11 @@ use rejoin_net::store::{FILE_FORMAT, OpenError, OpenOptions, RedbStore, Remains,
 use rejoin_testkit::sample_or;
 
 use crate::conformance::{open, scanned};
-use crate::crash::{Record, survives};
+use crate::crash::survives;
 use crate::disk::{Fault, Pages, TestDisk};
-use crate::script::{Random, commits, contents};
+use crate::random::Random;
+use crate::record::Record;
+use crate::script::{commits, contents};
 
 const MARK: &[u8] = b"a value that is easy to find";
 

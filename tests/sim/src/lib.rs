@@ -28,6 +28,7 @@ pub mod disk;
 pub mod documents;
 pub mod draw;
 pub mod faults;
+mod fences;
 pub mod forks;
 pub mod health;
 mod host;

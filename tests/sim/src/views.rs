@@ -1,4 +1,4 @@
-//! A workload that uses data types: lists, logs, bounded counters, documents, queues, tables, and maps with expiring rows.
+//! A workload that uses data types: lists, logs, bounded counters, documents, queues, tables, fenced values, and maps with expiring rows.
 //!
 //! It runs in some of the schedules that have a change feed.
 //!
@@ -8,6 +8,7 @@
 //! * A bounded counter is never negative unless an id has forked, regardless of crashes, restores and renames.
 //! * A list shows each item once, and a log is in order.
 //! * A row is visible exactly until it expires, and is removed only after a further delay.
+//! * No local write and no undo lowers the token of a fenced value.
 //! * An immediate undo restores the previous state.
 //!
 //! The fork ledger identifies puts by the number at the start of each payload. Payloads of data types have no number, so the
@@ -29,7 +30,7 @@ use crate::oracle::{Violation, broken};
 use crate::rows::Rows;
 use crate::workload::Done;
 use crate::world::World;
-use crate::{documents, jobs, records};
+use crate::{documents, fences, jobs, records};
 
 /// The objects of this workload.
 struct Views {
@@ -71,6 +72,7 @@ impl World {
         let clocks = machine.now(*now);
         let before = Shown::at(machine, clocks)?;
         let rows = sound(machine.rows().map_err(ReadError::from))?;
+        let fence = sound(fences::token(&machine.engine().reader_at(clocks)))?;
         let written = machine.engine_mut().write(clocks, |tx| {
             let mut rows = Rows::new(tx);
             let words = act(&mut rows, &others, &mut draw)?;
@@ -93,6 +95,7 @@ impl World {
         self.trace.note(self.now, number, b"views", say);
         self.record(number, &done, dot, Some(BTreeMap::new()))?;
         self.after(number)?;
+        let fence = self.check_fence(number, fence)?;
         if let Some(dot) = dot {
             let author = self.oracle.record.enter(dot.replica, number);
             self.wrote_words(author, dot.seq, words);
@@ -102,8 +105,19 @@ impl World {
                 self.maybe_take_back(number, &mut draw, [&before, &after])?;
             }
         }
+        self.check_fence(number, fence)?;
         self.sweep(number)?;
         self.check_views(number)
+    }
+
+    /// Returns the token of the fenced value, which must be at least `before`.
+    fn check_fence(&self, number: usize, before: u64) -> Result<u64, Violation> {
+        let machine = &self.machines[number];
+        let token = sound(fences::token(&machine.engine().reader_at(machine.now(self.now))))?;
+        if token < before && !self.hostile {
+            return broken("fence", format!("the token fell from {before} to {token}"));
+        }
+        Ok(token)
     }
 
     /// Sometimes undoes and redoes the last transaction. No other write intervened, so the states must equal `before` and
@@ -285,6 +299,11 @@ fn act(tx: &mut Rows<'_, '_>, others: &[ReplicaId], draw: &mut Draw) -> Result<V
     }
     if draw.chance(400) {
         records::write(tx, draw)?;
+    }
+    // Draws from a copy, so that the other types act as they do in the saved schedules.
+    let mut copy = draw.clone();
+    if copy.chance(300) {
+        fences::write(tx, &mut copy)?;
     }
     Ok(words)
 }

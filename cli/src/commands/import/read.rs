@@ -183,6 +183,7 @@ impl<'a> Reading<'a> {
                 );
                 values.swap_remove(0)
             }
+            (Kind::FENCED, value) if crate::commands::fenced::exported(&value).is_some() => value,
             (Kind::LWW_REGISTER, value)
             | (Kind::FLAG, value @ Value::Bool(_))
             | (Kind::PN_COUNTER, value @ Value::Int(_))

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rejoin::core::crdt::{
-    BoundedCounterView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,
+    BoundedCounterView, FencedView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,
     MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
 };
 use rejoin::core::engine::WriteError;
@@ -96,6 +96,12 @@ impl<'a> Writer<'a> {
             Kind::MV_REGISTER => {
                 let register = MvRegisterView::at(path)?;
                 self.unless(register.values(tx)?.first() == Some(&value), || register.put(tx, value))
+            }
+            Kind::FENCED => {
+                let fenced = FencedView::at(path)?;
+                let (token, value) = crate::commands::fenced::exported(&value).expect("it was checked");
+                let shows = fenced.get(tx)? == Some((token, value.clone()));
+                Ok((!shows || self.force) && fenced.put(tx, token, value.clone())?)
             }
             Kind::FLAG => {
                 let (flag, on) = (FlagView::at(path)?, value == Value::Bool(true));
