@@ -41,7 +41,7 @@ async fn a_write_on_either_hub_wakes_the_other_and_both_sleep_again() {
             all_asleep(there).await;
         }
         let before = wakes(there);
-        sleep(A_WHILE).await;
+        sleep(4 * A_WHILE).await;
         assert!(wakes(there) <= before + 1, "a space that is awake on one hub lets the other sleep");
         assert_eq!(listed(there, name).root, Some(held.root().expect("read")));
     }
@@ -90,15 +90,22 @@ async fn a_hub_that_was_away_learns_of_a_change_of_members() {
     until("it is told", || team.was_removed()).await;
 }
 
+/// A node with over a thousand spaces does not ask a peer that dialled in. It needs the hub's list.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_restarted_hub_dials_the_device_of_a_ticket() {
-    let (home, away) = (folder(), folder());
-    let (first, device) = (hub(&home).await, crate::node(&away).await);
-    let ticket: Ticket = fill(&device, 1).await.remove(0);
-    first.join(&ticket).await.expect("joins").joined(PATIENCE).await.expect("the data arrives");
-    first.close().await.expect("closed");
-    like(&device, "s0").await;
-    let again = builder(&home).listen([]).open().await.expect("opens");
-    let root = device.space_named("s0").and_then(|space| space.root()).expect("read");
-    until("the change arrives", || listed(&again, "s0").root == Some(root)).await;
+async fn a_restarted_hub_dials_the_node_of_a_ticket() {
+    for others in [0, 1025] {
+        let (home, listen) = (folder(), "/ip4/127.0.0.1/tcp/0".parse().expect("an address"));
+        let (first, node) =
+            (hub(&home).await, Node::memory_builder().listen([listen]).open().await.expect("opens"));
+        let ticket: Ticket = fill(&node, 1).await.remove(0);
+        first.join(&ticket).await.expect("joins").joined(PATIENCE).await.expect("the data arrives");
+        first.close().await.expect("closed");
+        for number in 0..others {
+            node.create(&format!("other{number}")).await.expect("created");
+        }
+        like(&node, "s0").await;
+        let again = builder(&home).listen([]).open().await.expect("opens");
+        let root = node.space_named("s0").and_then(|space| space.root()).expect("read");
+        until("the change arrives", || listed(&again, "s0").root == Some(root)).await;
+    }
 }
