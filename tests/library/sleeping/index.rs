@@ -8,6 +8,8 @@ use tempfile::TempDir;
 use super::{all_asleep, builder, fill, hub, likes, listed, until, wakes};
 use crate::folder;
 
+type Damage<'a> = &'a dyn Fn(String) -> Vec<u8>;
+
 /// A closed hub with three spaces.
 async fn stopped() -> (TempDir, Vec<Listed>) {
     let home = folder();
@@ -41,7 +43,7 @@ async fn a_missing_or_damaged_index_is_rebuilt() {
     let (home, spaces) = stopped().await;
     let path = home.path().join("spaces.index");
     let root = spaces[1].root.expect("known").to_string();
-    let damages: [(&dyn Fn(String) -> Vec<u8>, usize); 4] = [
+    let damages: [(Damage<'_>, usize); 4] = [
         (&|text| text.replace(&root, &"0".repeat(64)).into(), 1),
         (&|text| text[..text.find('\n').expect("a line") - 1].into(), 3),
         (&|_| vec![0xff; 200_000], 3),
