@@ -54,14 +54,20 @@ async fn rounds(node: Weak<Inner>) {
     loop {
         finder.run_for(ROUND).await;
         let Some(node) = node.upgrade().map(Node).filter(|node| node.check_open().is_ok()) else { return };
-        let spaces = if node.is_dormant() { Vec::new() } else { node.open_spaces() };
-        for space in spaces.iter().skip(next).take(SPACES) {
+        if node.is_dormant() {
+            continue;
+        }
+        let ids: Vec<_> = node.spaces_lock().keys().skip(next).take(SPACES + 1).copied().collect();
+        next = if ids.len() > SPACES { next + SPACES } else { 0 };
+        // One at a time, because a space cannot fall asleep while it is held.
+        for space in
+            ids.iter().take(SPACES).filter_map(|id| node.spaces_lock().get(id)?.as_ref().ok().cloned())
+        {
             // The status reports a failed store. A device that may not write has no row.
             let _ = space.publish_relayed();
             if node.0.settings.known_peers {
-                let _ = finder.look(space);
+                let _ = finder.look(&space);
             }
         }
-        next = if next + SPACES < spaces.len() { next + SPACES } else { 0 };
     }
 }

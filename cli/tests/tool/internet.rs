@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use serde_json::Value;
 
-use crate::support::{Home, PATIENCE, wait_for};
+use crate::support::{Home, PATIENCE, program, wait_for};
 
 /// The options of `unshare` for a script whose processes all end with it.
 pub(crate) const ALONE: &[&str] =
@@ -76,11 +76,7 @@ impl Internet {
             return None;
         }
         let mut shell = Command::new("unshare");
-        shell
-            .args(ALONE)
-            .args(["sh", "-c", WIRING])
-            .env("PORTS", ports)
-            .env("REJOIN", env!("CARGO_BIN_EXE_rejoin"));
+        shell.args(ALONE).args(["sh", "-c", WIRING]).env("PORTS", ports).env("REJOIN", program());
         let mut shell = shell.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().expect("it ran just now");
         let (input, output) = (shell.stdin.take().expect("piped"), shell.stdout.take().expect("piped"));
         let mut internet = Self { shell, input, output: BufReader::new(output) };

@@ -184,9 +184,14 @@ impl Said {
     }
 }
 
+/// The command's file. `REJOIN_PROGRAM` names another one, such as a release build to measure.
+pub(crate) fn program() -> PathBuf {
+    std::env::var_os("REJOIN_PROGRAM").map_or_else(|| env!("CARGO_BIN_EXE_rejoin").into(), PathBuf::from)
+}
+
 /// The command, without the environment variables that would change its behaviour.
 pub(crate) fn rejoin() -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_rejoin"));
+    let mut command = Command::new(program());
     let otel =
         std::env::vars_os().map(|(name, _)| name).filter(|name| name.to_string_lossy().starts_with("OTEL_"));
     let own = [
