@@ -98,6 +98,12 @@ impl Ticket {
         Self { space, name: name[..end].into(), addresses, invitation: None }
     }
 
+    /// Returns this ticket with other addresses. Only the first four are included.
+    #[must_use]
+    pub fn with_addresses(self, addresses: impl IntoIterator<Item = Multiaddr>) -> Self {
+        Self { invitation: self.invitation, ..Self::new(self.space, &self.name, addresses) }
+    }
+
     /// Adds an invitation to a closed space. The joining device presents the secret to an admin.
     pub(crate) const fn inviting(mut self, role: Role, secret: [u8; 32]) -> Self {
         self.invitation = Some((role, secret));

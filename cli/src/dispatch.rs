@@ -52,7 +52,14 @@ async fn on_own_node(data: &Path, request: &Request, show: &mut Show<'_>) -> Res
     observe::name(&node);
     let unusable = node.unusable();
     let mut answer = Answer::new(show);
-    let command = commands::run(&node, request, &mut answer);
+    let command = async {
+        // The hub of a ticket may name other hubs as the holders.
+        let follows = matches!(request.arguments.command, Command::Join { .. } | Command::Watch { .. });
+        tokio::select! {
+            outcome = commands::run(&node, request, &mut answer) => outcome,
+            never = rejoin_fleet::follow(&node), if follows && node.network().is_some() => match never {},
+        }
+    };
     let outcome = match request.arguments.command.is_long() {
         true => serve::beside(data, &node, command).await,
         false => command.await,

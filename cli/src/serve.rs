@@ -71,6 +71,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         print(&greeting(&node.list_spaces().iter().map(|space| space.name.as_str()).collect::<Vec<_>>()));
     }
     let listens = Notify::new();
+    let fleet = tokio::spawn(rejoin_fleet::run(node.clone(), arguments::fleet_timing()));
     tokio::select! {
         () = announce(&node, &listens, reader, urls) => {}
         () = gateway::serve(gateway, &node) => {}
@@ -82,6 +83,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         _ = signals.received() => {}
     }
     drop(socket);
+    fleet.abort();
     agreeing.stop().await;
     node.close().await?;
     Ok(())

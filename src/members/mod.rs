@@ -68,6 +68,16 @@ impl Space {
         Ok(self.plain_ticket()?.inviting(role, secret))
     }
 
+    /// Makes a device a member without an invitation, or gives a member a higher role. The device then joins with a
+    /// [ticket](Ticket::new) that has no secret.
+    ///
+    /// # Errors
+    /// As for [`Space::invite`].
+    pub async fn admit(&self, device: &DeviceKey, role: Role, name: &str) -> Result<()> {
+        let (device, name) = (*device, name.to_owned());
+        self.change_members(move |members, _, identity| members.grant(device, role, &name, identity)).await
+    }
+
     /// Returns the former members, each with the role that it had.
     pub fn former_members(&self) -> Vec<Member> {
         names::renamed(self.replica(), Members::former)

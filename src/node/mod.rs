@@ -16,6 +16,8 @@ mod lookup;
 #[cfg(not(target_family = "wasm"))]
 mod metrics;
 mod pause;
+#[cfg(not(target_family = "wasm"))]
+mod placed;
 #[cfg(feature = "libp2p")]
 mod ports;
 #[cfg(not(target_family = "wasm"))]

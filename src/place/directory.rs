@@ -10,12 +10,14 @@
 //! | `labels/ID` | a copy of its name and its peers, in case that file is destroyed |
 //! | `spaces.index` | a cache of names and roots, if spaces sleep |
 //! | `quarantine/ID-N.redb` | damaged files of spaces, unchanged |
+//! | `dropped/ID-TIME.redb` | copies that a hub has handed to other hubs of its fleet |
 //! | `rejoin.sock` | the command socket of a running node |
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, UNIX_EPOCH};
 
 use rejoin_core::SpaceId;
 use rejoin_core::id::parse_hex;
@@ -39,6 +41,7 @@ const SPACES: &str = "spaces";
 const INDEX: &str = "spaces.index";
 const LABELS: &str = "labels";
 const QUARANTINE: &str = "quarantine";
+const DROPPED: &str = "dropped";
 const EXTENSION: &str = "redb";
 
 /// A data directory that this process has locked.
@@ -58,7 +61,7 @@ impl Directory {
         #[cfg(unix)]
         private::tighten(
             path,
-            &["lock", "rejoin.sock", KEY, CHECK, WEBRTC, SPACES, INDEX, LABELS, QUARANTINE],
+            &["lock", "rejoin.sock", KEY, CHECK, WEBRTC, SPACES, INDEX, LABELS, QUARANTINE, DROPPED],
         );
         Ok(Self { path: path.to_owned(), lock: Mutex::new(Some(lock)), key_file: Mutex::default() })
     }
@@ -218,6 +221,30 @@ impl Directory {
             }
         }
         unreachable!("one of four thousand million names is free")
+    }
+
+    /// Moves the closed file of a space to the folder of dropped copies.
+    pub(crate) fn move_to_dropped(&self, space: &SpaceId) -> Result<()> {
+        let (folder, now) = (self.path.join(DROPPED), UNIX_EPOCH.elapsed().unwrap_or_default().as_secs());
+        let cannot = |error: io::Error| Error::Io { path: folder.clone(), error };
+        private::create_folder(&folder).map_err(cannot)?;
+        // After a power cut the file may be back in its place, and is then dropped again.
+        fs::rename(self.file(space), folder.join(format!("{space}-{now}.{EXTENSION}"))).map_err(cannot)?;
+        self.label(space).remove();
+        Ok(())
+    }
+
+    pub(crate) fn delete_dropped(&self, age: Duration) -> Result<()> {
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        let dropped_at = |path: &Path| path.file_stem()?.to_str()?.split_once('-')?.1.parse().ok();
+        let files =
+            fs::read_dir(self.path.join(DROPPED)).into_iter().flatten().flatten().map(|entry| entry.path());
+        files
+            .filter(|path| {
+                dropped_at(path).is_some_and(|at| now.saturating_sub(Duration::from_secs(at)) >= age)
+            })
+            .map(|path| fs::remove_file(&path).map_err(|error| Error::Io { path, error }))
+            .fold(Ok(()), Result::and)
     }
 
     /// Returns the quarantined files.

@@ -16,10 +16,11 @@ const MAY_USE: &[(&str, &[&str], &[&str])] = &[
     ("rejoin-network", &["rejoin-core", "rejoin-js", "rejoin-net"], &[]),
     ("rejoin-same", &["rejoin-core", "rejoin-sim"], &[]),
     ("rejoin-agree", &["rejoin", "rejoin-core", "rejoin-net"], &["rejoin", "rejoin-testkit"]),
+    ("rejoin-fleet", &["rejoin"], &["rejoin-testkit"]),
     ("rejoin-demo", &[], &[]),
     (
         "rejoin-cli",
-        &["rejoin", "rejoin-agree", "rejoin-core", "rejoin-demo", "rejoin-net"],
+        &["rejoin", "rejoin-agree", "rejoin-core", "rejoin-demo", "rejoin-fleet", "rejoin-net"],
         &["rejoin-testkit"],
     ),
     ("rejoin-desktop", &["rejoin"], &[]),

@@ -11,6 +11,7 @@ use rejoin::{Multiaddr, PeerId, Role, Ticket};
 use super::access::{Access, Http};
 use super::agreement::{Agree, Claim, ClaimAction, Fenced};
 use super::files::{Backup, Batch, Import, Merge, Restore};
+use super::fleet::Fleet;
 use super::history::{Adopt, Feed, Revoke};
 use super::objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
 use super::table::Table;
@@ -198,6 +199,9 @@ the ids of others.")]
     /// Manage the bearer tokens of `serve --http`.
     #[command(subcommand)]
     Access(Access),
+    /// Spread spaces over several hubs, with copies, zones and weights.
+    #[command(subcommand)]
+    Fleet(Fleet),
     /// Read and change a counter.
     #[command(subcommand)]
     Counter(Counter),
@@ -471,6 +475,7 @@ impl Command {
                 | Self::Leave { tell: Some(_), .. }
                 | Self::Join { wait: true, .. }
         ) || matches!(self, Self::Join { ticket, .. } if is_invited(&ticket.join(" ")))
+            || matches!(self, Self::Fleet(command) if command.needs_network())
     }
 
     /// Whether the command runs until it is stopped. It must then let other commands use its node.

@@ -1,8 +1,10 @@
 //! Settings from environment variables.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use rejoin::Builder;
+use rejoin_fleet::Timing;
 
 use crate::failure::{Failure, talk};
 
@@ -64,4 +66,11 @@ pub(crate) fn tuned(builder: Builder) -> Result<Builder, Failure> {
         builder = builder.chunk_bytes(bytes);
     }
     Ok(builder)
+}
+
+/// The times of a hub in a fleet. `REJOIN_LINGER_SECONDS` sets how long a new space stays on a hub that is no holder.
+pub(crate) fn fleet_timing() -> Timing {
+    let seconds = std::env::var("REJOIN_LINGER_SECONDS").ok().and_then(|text| text.parse().ok());
+    let linger = seconds.map(|seconds: u32| Duration::from_secs(seconds.into()));
+    Timing { linger: linger.unwrap_or(Timing::default().linger), ..Timing::default() }
 }

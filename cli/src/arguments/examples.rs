@@ -61,6 +61,28 @@ access ls
 access ls --json
 access rm cron
 access rm backend --json
+fleet begin --name hub1 --zone east
+fleet begin --copies 2 --address /dns4/hub1.example.org/tcp/7000
+fleet invite
+fleet invite --json
+fleet add rejoin:agbq... --name hub2 --zone west
+fleet add rejoin:agbq... --weight 8         # twice the usual share
+fleet change hub2 --weight 6
+fleet change --http 10.0.0.7:8080           # this hub
+fleet drain hub2
+fleet drain 5f3a09c2
+fleet resume hub2
+fleet resume 5f3a09c2
+fleet remove hub2
+fleet remove 5f3a09c2
+fleet copies
+fleet copies 3
+fleet where board
+fleet where rejoin:aeba...                  # on a hub that lacks the space
+fleet status
+fleet status --json
+fleet admit board /ip4/192.168.1.7/tcp/7000
+fleet admit board /ip4/192.168.1.7/tcp/7000 --role admin
 counter add board/likes
 counter add board/likes 5 --once order-17   # a retry does not count again
 counter get board/likes

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use rejoin::{Grant, Invitation, Member, Node, Role, Space, Ticket};
+use rejoin_fleet::Fleet;
 use serde_json::json;
 
 use super::confirm::settle;
@@ -16,6 +17,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Creates a ticket as text. Tickets of an open space have no role and no expiry.
 pub(crate) async fn invite(
+    node: &Node,
     space: &Space,
     role: Option<Role>,
     expires: Option<Duration>,
@@ -25,7 +27,10 @@ pub(crate) async fn invite(
         true => space.ticket(Grant::Write).await?,
         false => space.invite(role.unwrap_or(Role::Write), expires.unwrap_or(DAY)).await?,
     };
-    Ok(ticket.to_string())
+    Ok(match Fleet::of(node) {
+        Some(fleet) => fleet.name_holders(ticket)?.to_string(),
+        None => ticket.to_string(),
+    })
 }
 
 pub(super) async fn ticket(
@@ -34,7 +39,7 @@ pub(super) async fn ticket(
     (role, expires): (Option<Role>, Option<Duration>),
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
-    let ticket = invite(&resolve::space(node, space)?, role, expires).await?;
+    let ticket = invite(node, &resolve::space(node, space)?, role, expires).await?;
     answer.say(json!({ "ticket": ticket }));
     Ok(())
 }

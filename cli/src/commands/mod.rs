@@ -16,6 +16,7 @@ mod explain;
 mod export;
 mod feed;
 mod fenced;
+mod fleet;
 mod import;
 mod members;
 mod progress;
@@ -166,6 +167,7 @@ async fn perform(
         Command::Feed(asked) => feed::feed(node, asked, answer).await?,
         Command::Sync { space, address } => sync::sync(node, space, address.as_ref(), answer).await?,
         Command::Status => status::status(node, answer),
+        Command::Fleet(command) => fleet::fleet(node, command, answer).await?,
         Command::Doctor => doctor::doctor(node, answer).await,
         Command::Peers => status::peers(node, answer),
         Command::Explain(asked) => explain::explain(node, asked, answer)?,

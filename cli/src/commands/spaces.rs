@@ -39,7 +39,7 @@ pub(super) async fn new(
 ) -> Result<(), Failure> {
     let space = if closed { node.create_closed(name).await? } else { node.create(name).await? };
     answer.wrote();
-    let ticket = super::members::invite(&space, None, None).await?;
+    let ticket = super::members::invite(node, &space, None, None).await?;
     answer.say(json!({ "name": space.name(), "id": space.id().to_string(), "ticket": ticket }));
     Ok(())
 }

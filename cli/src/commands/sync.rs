@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures::future::select_ok;
 use rejoin::net::network::FullNode;
+use rejoin::net::network::address::peer_of;
 use rejoin::{Error, Multiaddr, Node, PeerId, Space};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -26,11 +27,11 @@ pub(super) async fn sync(
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
     let space = resolve::space(node, space)?;
-    let address = match address {
+    let mut address = match address {
         Some(address) => address.clone(),
         None => first_to_answer(node, &space).await?,
     };
-    let (begun, mut has_waited) = (Instant::now(), false);
+    let (begun, mut has_waited, mut has_asked) = (Instant::now(), false, false);
     let report = loop {
         let error = match with_rows(&space, node.sync(&space, &address), answer).await {
             Ok(report) => break report,
@@ -41,10 +42,18 @@ pub(super) async fn sync(
                 answer.note(format!("waiting for a turn, for at most {} s: {full}", TURN_WITHIN.as_secs()));
             }
             Some(_) => {}
+            None if matches!(error, Error::NotInSync { .. }) && !std::mem::replace(&mut has_asked, true) => {
+                address = holder(node, &space, &address).await.ok_or(error)?;
+                continue;
+            }
             None => return Err(error.into()),
         }
         sleep(ASK_EVERY).await;
     };
+    // The addresses of a fleet's holders end in their ids. Asking now keeps them current while hubs are replaced.
+    if !has_asked && peer_of(&address).is_some() && space.known_peers()?.contains(&address) {
+        let _ = rejoin_fleet::locate(node, &space, &address).await;
+    }
     if let Some(words) = super::doctor::lost_tries(&space) {
         answer.note(format!("{words}; `rejoin lost {}` lists them", space.name()));
     }
@@ -57,6 +66,17 @@ pub(super) async fn sync(
         "root": report.root.to_string(),
     }));
     Ok(())
+}
+
+/// Asks a hub that has turned this device away for a holder of the space. `None` if it is in no fleet.
+async fn holder(node: &Node, space: &Space, hub: &Multiaddr) -> Option<Multiaddr> {
+    let (network, holders) = (node.network()?, rejoin_fleet::locate(node, space, hub).await.ok()?);
+    let asked = network.dial(hub.clone()).await.ok()?;
+    let others = holders.into_iter().filter(|hub| hub.peer != asked).flat_map(|hub| hub.addresses);
+    let dials: Vec<_> = others
+        .map(|address| Box::pin(async { network.dial(address.clone()).await.map(|_| address) }))
+        .collect();
+    if dials.is_empty() { None } else { Some(select_ok(dials).await.ok()?.0) }
 }
 
 /// Dials all addresses that tickets named for a space. If none answers, it dials some relayed addresses of the space's devices.

@@ -57,7 +57,7 @@ pub(super) async fn add(node: &Node, mut call: Call) -> Result<Reply, Problem> {
     let (space, ticket) = match call.body().await?.object()? {
         Asked::New { name, closed } => {
             let space = if closed { node.create_closed(&name).await } else { node.create(&name).await }?;
-            let ticket = commands::invite(&space, None, None)
+            let ticket = commands::invite(node, &space, None, None)
                 .await
                 .map_err(|failure| Problem::of_hub(failure.words))?;
             (space, Some(ticket))

@@ -99,7 +99,10 @@ impl Endpoint {
             "# HELP {START} Start time of this process, in seconds since 1970.\n# TYPE {START} gauge\n{START} {started}\n"
         );
         let answer = move |path: &str| match path {
-            "/metrics" => Some(http::Page { status: 200, kind: PROMETHEUS, text: node.metrics() + &start }),
+            "/metrics" => {
+                let fleet = rejoin_fleet::Fleet::of(&node).map(|fleet| fleet.metrics()).unwrap_or_default();
+                Some(http::Page { status: 200, kind: PROMETHEUS, text: node.metrics() + &fleet + &start })
+            }
             // Any response shows that the process is alive.
             "/healthz" => Some(http::Page::plain(200, "ok\n".to_owned())),
             "/readyz" => Some(match health::obstacles(&node) {

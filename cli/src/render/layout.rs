@@ -5,10 +5,10 @@ use serde_json::Value;
 
 use super::look::{Look, Tone};
 use super::values::{data, items, lines, member, plain, when};
-use super::{agreement, code, explain, records, status, table};
+use super::{agreement, code, explain, fleet, records, status, table};
 use crate::arguments::table::Table;
 use crate::arguments::{
-    Access, Bounded, ClaimAction, Command, Counter, Doc, List, Log, Map, Queue, Register, Set,
+    Access, Bounded, ClaimAction, Command, Counter, Doc, Fleet, List, Log, Map, Queue, Register, Set,
 };
 use crate::phrases::count;
 
@@ -35,6 +35,8 @@ pub(crate) enum Render {
     /// How a query finds its records.
     Plan,
     Status,
+    /// The hubs of a fleet, and what to do.
+    Fleet,
     /// Why a value won, and which peers lack it.
     Explained,
     /// What a peer and this device lack from each other.
@@ -101,6 +103,10 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
         Command::Undo { .. } => Render::Undone("undone"),
         Command::Redo { .. } => Render::Undone("redone"),
         Command::Status => Render::Status,
+        Command::Fleet(Fleet::Status) => Render::Fleet,
+        Command::Fleet(Fleet::Invite) => Render::Field("ticket"),
+        Command::Fleet(Fleet::Copies { .. }) => Render::Field("copies"),
+        Command::Fleet(_) => Render::Table(&["name", "zone", "weight", "state", "address"]),
         Command::Doctor => Render::Doctor,
         Command::Table(command) => of_table(command),
         Command::Query(_) => Render::Table(&["key", "value"]),
@@ -199,6 +205,13 @@ impl Render {
             Self::Records => records::records(value, look),
             Self::Plan => look.visible(records::plan(value)),
             Self::Status => status::status(value, look),
+            Self::Fleet => {
+                let table =
+                    Self::Table(&["name", "zone", "weight", "state", "up", "spaces", "syncing", "surplus"]);
+                let verdict: Vec<_> =
+                    fleet::verdict(value).into_iter().map(|line| look.visible(line)).collect();
+                format!("{}\n{}", table.text(&value["hubs"], look), verdict.join("\n"))
+            }
             Self::Explained => explain::explained(items(value), look),
             Self::Diff => explain::diff(items(value), look),
             Self::Peers => status::peers(items(value), look),

@@ -3,6 +3,7 @@
 mod agreement;
 mod code;
 mod explain;
+mod fleet;
 mod layout;
 mod look;
 mod printer;

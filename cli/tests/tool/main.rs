@@ -21,6 +21,7 @@
 //! | [`disk`] | full and read-only disks |
 //! | [`nearby`] | devices on one network find each other without an address |
 //! | [`routers`] | devices behind routers meet through a relay, and connect directly if they can |
+//! | [`fleet`] | data and devices follow when hubs are killed, added and drained |
 //! | [`process`] | signals, locks, concurrent commands, long paths |
 //! | [`once`] | retries after a kill, tokens |
 //! | [`recording`] | a recording replays to the node's state, or the replay names the fault |
@@ -40,6 +41,7 @@ mod disk;
 mod doctor;
 mod errors;
 mod feed;
+mod fleet;
 mod gateway;
 mod hostile;
 mod hub;

@@ -22,7 +22,7 @@ fn two(settings: &[(&str, &str)], more: &[&str]) -> [(Home, Serving); 2] {
 }
 
 /// Returns the HTTP status and body of a page.
-fn get(address: &str, path: &str, host: &str) -> (u16, String) {
+pub(crate) fn get(address: &str, path: &str, host: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).expect("it listens");
     stream.set_read_timeout(Some(PATIENCE)).expect("a time");
     write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n").expect("it reads");
@@ -34,7 +34,7 @@ fn get(address: &str, path: &str, host: &str) -> (u16, String) {
 }
 
 /// Returns the address that `--metrics` reported.
-fn endpoint(serving: &Serving) -> String {
+pub(crate) fn endpoint(serving: &Serving) -> String {
     let line = serving.process.line().expect("a second event");
     let event: Value = serde_json::from_str(&line).expect("an event");
     assert_eq!(event["event"], "metrics", "{event}");

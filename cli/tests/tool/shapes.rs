@@ -346,6 +346,7 @@ fn every_command_has_a_fixture_and_every_fixture_a_command() {
         .chain(TOGETHER)
         .chain(ON_FILES)
         .chain(AGREEING.map(|(name, _)| name))
+        .chain(crate::fleet::FIXTURES)
         .map(|name| format!("{name}.json"))
         .collect();
     let entries = fs::read_dir(folder()).expect("the fixtures");

@@ -22,6 +22,8 @@ pub mod traces;
 pub use costs::{Allowance, AskDisk, Delay, DelayReason, Disk, disk_of};
 pub use driver::SyncReport;
 pub use handle::causal::Missing;
+#[cfg(not(target_family = "wasm"))]
+pub use handle::fence::Fence;
 pub use handle::members::NotChanged;
 #[cfg(not(target_family = "wasm"))]
 pub use handle::sleep::{Resting, Usage};

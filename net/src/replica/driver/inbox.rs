@@ -21,6 +21,9 @@ pub(crate) enum Inbox {
     Sync { peer: PeerId, report: Report },
     /// Isolation has begun or ended.
     Isolation,
+    /// A fence admits other peers. The answer comes when the streams of the rest have ended.
+    #[cfg(not(target_family = "wasm"))]
+    Fenced(oneshot::Sender<()>),
     /// Commits what waits, and ends the loop.
     Close(oneshot::Sender<()>),
 }

@@ -151,7 +151,7 @@ fn close_spare(out: &mut Outputs, working: SessionId) {
 pub(super) fn on_peers(out: &mut Outputs, hosted: &mut Hosted) {
     let mut connected = hosted.peers.borrow_and_update().clone();
     if out.shared.is_isolated() {
-        connected.retain(|_, peer| peer.inner);
+        connected.retain(|id, peer| peer.inner || out.shared.state().admitted.contains(id));
     }
     let Streams { links, contacts, .. } = &mut out.streams;
     contacts.update(&connected, |peer| links.values().any(|link| link.peer == *peer));

@@ -275,6 +275,20 @@ impl Driver {
             }
             Inbox::Sync { peer, report } => out.streams.syncs.ask(peer, report),
             Inbox::Isolation => self.on_peers(),
+            #[cfg(not(target_family = "wasm"))]
+            Inbox::Fenced(done) => {
+                self.on_peers();
+                let streams = &mut self.out.streams;
+                let fenced = streams.links.iter().filter(|(_, link)| streams.excludes(&link.peer));
+                fenced
+                    .map(|(session, _)| *session)
+                    .collect::<Vec<_>>()
+                    .into_iter()
+                    .for_each(|it| streams.end(it));
+                self.out.drain();
+                // The caller may have stopped waiting.
+                let _ = done.send(());
+            }
             Inbox::Close(done) => return Some(done),
         }
         None

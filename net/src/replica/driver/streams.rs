@@ -75,9 +75,9 @@ impl Streams {
         self.network.as_ref().is_some_and(|network| network.is_inner(peer))
     }
 
-    /// An isolated replica syncs only with the other tabs of its device.
+    /// An isolated replica syncs only with the other tabs of its device, and with the peers that its fence admits.
     pub(super) fn excludes(&self, peer: &PeerId) -> bool {
-        self.shared.is_isolated() && !self.is_inner(peer)
+        self.shared.is_isolated() && !self.is_inner(peer) && !self.shared.state().admitted.contains(peer)
     }
 
     /// Asks the network for a stream. The answer comes to the inbox.

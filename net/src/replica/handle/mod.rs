@@ -2,6 +2,8 @@
 
 pub(super) mod causal;
 mod feed;
+#[cfg(not(target_family = "wasm"))]
+pub(super) mod fence;
 mod history;
 mod index;
 pub(super) mod members;

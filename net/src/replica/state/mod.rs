@@ -76,6 +76,11 @@ pub(crate) struct State {
     pub(crate) suspect: bool,
     /// The last commit has started, so later writes are rejected.
     pub(crate) closing: bool,
+    /// The peers that an isolated replica still syncs with.
+    pub(crate) admitted: Vec<PeerId>,
+    /// The version vector when the engine was taken out.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) last_version: Option<VersionVector>,
     pub(crate) waiting: Waiting,
     /// The tracing spans of changes that are not in a commit yet.
     pub(crate) writers: Writers,
@@ -109,6 +114,9 @@ impl State {
             broken: None,
             suspect: false,
             closing: false,
+            admitted: Vec::new(),
+            #[cfg(not(target_family = "wasm"))]
+            last_version: None,
             waiting: Waiting::new(elsewhere),
             writers: Writers::default(),
             peers: peers::Peers::default(),
@@ -259,6 +267,10 @@ impl State {
             self.last_root = self.engine.as_mut().and_then(|engine| engine.root().ok());
         }
         let engine = self.engine.take();
+        #[cfg(not(target_family = "wasm"))]
+        if let Some(engine) = &engine {
+            self.last_version = Some(engine.version_vector());
+        }
         let error = self.broken.clone().unwrap_or_else(closed);
         self.waiting.end(&error);
         engine

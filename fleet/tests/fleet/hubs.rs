@@ -1,0 +1,233 @@
+//! One behaviour of real hubs in each test.
+
+use std::time::Duration;
+
+use rejoin::core::SpaceId;
+use rejoin::net::network::calls::Protocol;
+use rejoin::{Node, Role};
+use rejoin_fleet::{Error, Fleet, Options, Timing};
+
+use crate::support::{Device, Hub, Hubs, PATIENCE, put, quick, rows, runtime, wait_for};
+
+/// Creates spaces on the first hub until one has these holders.
+fn held_by(hubs: &Hubs, holders: &[usize]) -> SpaceId {
+    let is_wanted = |space: &SpaceId| hubs.holders(space).iter().all(|hub| holders.contains(hub));
+    let first = hubs[0].spaces().len();
+    (first..).map(|number| hubs[0].create(&format!("s{number}"))).find(is_wanted).expect("one in a few")
+}
+
+fn dropped(hub: &Hub) -> Vec<std::path::PathBuf> {
+    std::fs::read_dir(hub.data().join("dropped"))
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|file| file.path())
+        .collect()
+}
+
+#[test]
+fn a_hub_that_comes_back_gets_what_it_missed_and_the_spaces_sleep_again() {
+    let mut hubs = Hubs::new(2, &[4, 4], quick());
+    let old = hubs[0].create("old");
+    hubs.settle();
+    wait_for("the first row", || hubs[1].rows(&old).len() == 1);
+    hubs.0[1].kill();
+    hubs[0].wait(put(&hubs[0].node().space_by_id(&old).expect("a space"), "second"));
+    let new = hubs[0].create("new");
+    wait_for("two missing copies", || {
+        hubs[0].fleet().metrics().contains("\nrejoin_fleet_missing_copies 2\n")
+    });
+    let status = hubs.status();
+    assert!(status.missing() == 2 && status.hubs[1].report.is_err() && !status.is_balanced());
+    wait_for("sleep", || hubs[0].node().open_spaces().len() == 1);
+    hubs.0[1].start();
+    hubs.settle();
+    // Reading the rows would wake the spaces, and that would sync them.
+    let root = |hub: usize, space| hubs[hub].node().listed(space).and_then(|space| space.root);
+    wait_for("equal roots", || {
+        [&old, &new].iter().all(|space| root(0, space).is_some_and(|it| Some(it) == root(1, space)))
+    });
+    wait_for("only the directory to be open", || {
+        hubs.0.iter().all(|hub| hub.node().open_spaces().len() == 1)
+    });
+    assert_eq!((hubs[1].rows(&old).len(), hubs[1].rows(&new).len()), (2, 1));
+
+    hubs[1]
+        .wait(async { hubs[1].node().forget(&hubs[1].node().space_by_id(&new)?, true).await })
+        .expect("it is deleted");
+    wait_for("a deleted copy to be replaced", || hubs[1].has(&new) && hubs[1].rows(&new).len() == 1);
+}
+
+#[test]
+fn a_copy_stays_while_a_holder_is_down_and_then_goes_to_quarantine() {
+    let mut hubs = Hubs::new(1, &[1, 16], Timing { quarantine: Duration::from_secs(3600), ..quick() });
+    hubs.0[1].kill();
+    let space = held_by(&hubs, &[1]);
+    std::thread::sleep(quick().linger * 4);
+    assert!(hubs[0].has(&space) && hubs.status().missing() >= 1);
+    hubs.0[1].start();
+    hubs.settle();
+    assert!(!hubs[0].has(&space) && hubs[1].rows(&space).contains("first"));
+
+    let file = dropped(&hubs[0]).into_iter().find(|file| file.to_string_lossy().contains(&space.to_string()));
+    let (file, elsewhere) = (file.expect("a dropped file"), tempfile::tempdir().expect("a folder"));
+    hubs[0]
+        .wait(async {
+            Node::builder(&elsewhere).offline(true).open().await?.create("other").await?;
+            std::fs::copy(&file, elsewhere.path().join(format!("spaces/{space}.redb"))).expect("a copy");
+            let node = Node::builder(&elsewhere).offline(true).open().await?;
+            assert!(rows(&node.space_by_id(&space)?).contains("first"), "the file holds the data");
+            node.close().await
+        })
+        .expect("the dropped file opens");
+    // The file's name tells when it was dropped.
+    let old = file.with_file_name(format!("{space}-1000000000.redb"));
+    std::fs::copy(&file, &old).expect("a copy");
+    hubs.0[0].kill();
+    hubs.0[0].start();
+    wait_for("the old file to be deleted", || !old.exists());
+    assert!(file.exists());
+}
+
+#[test]
+fn a_device_follows_its_space_when_weights_and_copies_change() {
+    let (hubs, devices) = (Hubs::new(1, &[1, 16], quick()), runtime());
+    let (id, fleet) = (held_by(&hubs, &[1]), hubs[0].fleet());
+    hubs.settle();
+    let device = devices.block_on(Device::new());
+    let space = devices.block_on(device.node.join(&hubs[0].ticket(id))).expect("it joins");
+    devices.block_on(space.joined(PATIENCE)).expect("the hub that lacks the space names its holder");
+    assert!(
+        rows(&space).contains("first")
+            && space.known_peers().expect("peers")[0].starts_with(&hubs[1].address)
+    );
+
+    hubs[0].wait(fleet.drain(&hubs.entry(1))).expect("it drains");
+    let refused = hubs[0].wait(fleet.drain(&hubs.entry(0)));
+    assert!(matches!(refused, Err(Error::Refused(_))), "the last hub stays");
+    hubs.settle();
+    devices.block_on(put(&space, "second"));
+    wait_for("the write at the new holder", || hubs[0].rows(&id).contains("second"));
+    assert!(hubs[1].spaces().is_empty());
+
+    let more: Vec<_> = (0..8).map(|number| hubs[0].create(&format!("more{number}"))).collect();
+    for (hub, weight) in [(0, 16), (1, 1)] {
+        hubs[0]
+            .wait(fleet.change(&hubs.entry(hub), Options { weight: Some(weight), ..Options::default() }))
+            .expect("a weight");
+    }
+    hubs[0].wait(fleet.resume(&hubs.entry(1))).expect("it is active");
+    hubs[0].wait(fleet.set_copies(2)).expect("two copies");
+    hubs.settle();
+    assert!(more.iter().all(|space| hubs[1].has(space)));
+    devices.block_on(device.close());
+}
+
+#[test]
+fn a_removed_hub_that_comes_back_hands_over_what_only_it_has() {
+    let mut hubs = Hubs::new(1, &[1, 16], quick());
+    let space = held_by(&hubs, &[1]);
+    hubs.settle();
+    let refused = hubs[0].wait(hubs[0].fleet().remove(&hubs.entry(1)));
+    assert!(refused.is_err_and(|error| error.to_string().contains("rejoin fleet drain h1")));
+    hubs.0[1].kill();
+    hubs[0].wait(hubs[0].fleet().remove(&hubs.entry(1))).expect("a dead hub is removed");
+    hubs.0[1].start();
+    hubs.settle();
+    assert!(hubs[0].rows(&space).contains("first") && hubs[1].spaces().is_empty());
+}
+
+#[test]
+fn a_closed_space_moves_only_to_hubs_that_an_admin_has_admitted() {
+    let (mut hubs, devices) = (Hubs::new(1, &[4], quick()), runtime());
+    // A short log makes the hubs send whole states, which only writers may.
+    let owner =
+        Node::memory_builder().listen(["/ip4/127.0.0.1/tcp/0".parse().expect("an address")]).log_bytes(0);
+    let owner = devices.block_on(owner.open()).expect("a device");
+    let [by_hand, by_hubs] = [("a", Role::Write), ("b", Role::Admin)].map(|(name, role)| {
+        let space = devices.block_on(owner.create_closed(name)).expect("a space");
+        devices.block_on(put(&space, "first"));
+        let ticket = devices.block_on(space.invite(role, PATIENCE)).expect("a ticket");
+        hubs[0]
+            .wait(async { hubs[0].node().join(&ticket).await?.joined(PATIENCE).await })
+            .expect("the hub joins");
+        space
+    });
+    devices.block_on(owner.pause()).expect("the owner is offline");
+    hubs.add(4);
+    hubs[0].wait(hubs[0].fleet().drain(&hubs.entry(0))).expect("it drains");
+    let trouble = || hubs[0].fleet().report().and_then(|report| report.trouble).unwrap_or_default();
+    wait_for("one space to move", || {
+        !hubs[0].has(&by_hubs.id()) && trouble().contains("rejoin fleet admit a")
+    });
+    assert!(hubs[1].rows(&by_hubs.id()).contains("first"));
+    assert!(hubs[0].has(&by_hand.id()) && !hubs[1].has(&by_hand.id()));
+
+    devices.block_on(owner.resume()).expect("the owner is back");
+    let admit = |role| devices.block_on(rejoin_fleet::admit(&owner, &by_hand, &hubs[1].address, role));
+    assert!(matches!(admit(Role::Read), Err(Error::Invalid(_))));
+    assert_eq!(admit(Role::Write).expect("the hubs are admitted").len(), 1);
+    hubs.settle();
+    assert!(hubs[1].rows(&by_hand.id()).contains("first") && hubs[0].spaces().is_empty());
+    devices.block_on(put(&by_hand, "second"));
+    wait_for("a later write", || hubs[1].rows(&by_hand.id()).contains("second"));
+}
+
+#[test]
+fn a_hub_takes_orders_only_from_hubs() {
+    let (hubs, devices) = (Hubs::new(1, &[4], quick()), runtime());
+    let device = devices.block_on(Node::memory()).expect("a device");
+    let space = devices.block_on(device.create("mine")).expect("a space");
+    let ask = |request: &[u8]| {
+        let network = device.network().expect("a network");
+        let answer =
+            network.call_at(&hubs[0].address, Protocol::new("/rejoin/fleet/1", 1 << 20), request, PATIENCE);
+        String::from_utf8_lossy(&devices.block_on(answer).expect("an answer")).into_owned()
+    };
+    let hold = rejoin::core::codec::encode(&(4_u8, hubs[0].ticket(space.id()).to_string()));
+    assert!(ask(&hold).contains("not in its directory") && !hubs[0].has(&space.id()));
+    assert!(ask(&[200, 1, 2]).contains("does not know this request"));
+    assert!(ask(&[1]).contains("h0"), "any device may list the hubs");
+
+    // Holding the directory does not make a node a hub.
+    let other = Hub::new(quick());
+    let ticket = hubs[0].wait(hubs[0].fleet().invite()).expect("a ticket");
+    other.wait(async { other.node().join(&ticket).await?.joined(PATIENCE).await }).expect("it joins");
+    assert!(Fleet::of(other.node()).is_none());
+}
+
+#[test]
+fn a_drop_sees_the_last_write_and_can_be_refused() {
+    let hub = Hub::new(quick());
+    let id = hub.create("board");
+    let space = hub.node().space_by_id(&id).expect("a space");
+    let before = space.version().expect("a version");
+    space.counter("late").add(1).detach().expect("a write");
+    let refused = hub.wait(
+        hub.node().drop_copy(&space, move |last| if *last == before { Ok(()) } else { Err("changed") }),
+    );
+    assert_eq!(refused.expect("no failure"), Err("changed"));
+    assert_eq!(
+        hub.node().space_by_id(&id).and_then(|space| space.counter("late").get()).expect("open again"),
+        1
+    );
+    assert!(dropped(&hub).is_empty());
+}
+
+#[test]
+fn a_fence_turns_a_device_away_until_it_is_dropped() {
+    let (hub, devices) = (Hub::new(quick()), runtime());
+    let space = hub.node().space_by_id(&hub.create("board")).expect("a space");
+    let device = devices.block_on(Node::memory()).expect("a device");
+    let copy = devices.block_on(device.join(&hub.ticket(space.id()))).expect("it joins");
+    devices.block_on(copy.joined(PATIENCE)).expect("the data arrives");
+    let (fence, sync) = (space.fence(), || devices.block_on(device.sync(&copy, &hub.address)));
+    hub.wait(fence.admit_only(Vec::new()));
+    devices.block_on(put(&copy, "second"));
+    assert!(sync().is_err() && rows(&space).len() == 1);
+    hub.wait(fence.admit_only(vec![device.id()]));
+    assert!(sync().is_ok() && rows(&space).len() == 2);
+    hub.wait(fence.admit_only(Vec::new()));
+    drop(fence);
+    assert!(sync().is_ok());
+}
