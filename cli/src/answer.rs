@@ -30,7 +30,7 @@ pub(crate) enum Said {
 pub(crate) enum Part {
     /// Items of an array, as JSON with commas between them. Only an empty array has an empty part.
     Rows(String),
-    /// A piece of JSON text.
+    /// A piece of text: JSON, or the CSV of an export.
     Json(String),
     End,
 }

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Syncs two builds of the command over loopback: two-builds.sh COMMAND COMMAND.
-# Each build hosts an open and a closed space, and the other one joins them.
+# Syncs two builds of the command over loopback: two-builds.sh RELEASED NEW [FOLDER].
+# Each build hosts an open and a closed space, and the other one joins them. Then release 0.1.0 passes tables on.
+# What it stored of them is recorded in FOLDER.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null; wait; rm -rf "$folder"' EXIT
 
 expect() { [ "$1" = "$2" ] || { echo "$space: got '$1', expected '$2'" >&2 && exit 1; }; }
 
-# Starts a node and waits for its first line.
+# Starts a node and waits for its first line, in the file $log.
 serve() {
-    local log
     log=$(mktemp "$folder/log-XXXXXX")
     "$@" serve --no-mdns --listen "/ip4/127.0.0.1/$transport" > "$log" &
     until [ -s "$log" ]; do kill -0 $! && sleep 0.05 || exit 1; done
@@ -31,6 +31,56 @@ meet() {
     done
 }
 
+# New devices write tables, and reach each other only through the released one.
+pass_tables() {
+    local space=board old=("$1" --data "$folder/released") name address ticket
+    new() { "$program" --data "$folder/$1" "${@:2}"; }
+    sync_with_old() { new "$1" sync board "$address" --within 60; }
+    root() { sed 's/.*"root":"\([^"]*\)".*/\1/'; }
+    ticket=$(new ada new board)
+    "${old[@]}" join "$ticket"
+    for name in bo cy; do new $name join "$ticket"; done
+    serve "${old[@]}"
+    address=$(sed -n '1s/.*"addr":"\([^"]*\)".*/\1/p' "$log")
+
+    new ada map put board/people ada '{"city":"Zürich"}'
+    new ada table adopt board/people
+    new ada table insert board/tasks t1 title=Ship done=false owner=ada cost=2.5 note=soon
+    new ada table insert board/tasks t2 title=Paint due='{"$time":1798182000000}'
+    new ada table insert board/tasks t3 title=Gone
+    new ada table holds board/tasks owner board/people
+    for name in ada bo; do sync_with_old $name; done
+    new ada table patch board/tasks t1 done=true tags/red=true --unset note
+    new ada table rm board/tasks t2
+    new ada table rm board/tasks t3
+    new bo table patch board/tasks t1 title='Ship today' tags/blue=true
+    new bo table patch board/tasks t2 done=true
+    for name in ada bo ada cy; do sync_with_old $name; done
+
+    expect "$(new cy table get board/tasks t1)" \
+        '{"cost":2.5,"done":true,"owner":"ada","tags":{"blue":true,"red":true},"title":"Ship today"}'
+    expect "$(new cy table get board/tasks t2)" '{"done":true,"due":{"$time":1798182000000},"title":"Paint"}'
+    expect "$(new cy export board)" "$(new ada export board)"
+    expect "$("${old[@]}" ls board | grep ^tasks)" $'tasks\tkind-14\t2'
+    "${old[@]}" verify
+    "${old[@]}" backup "$folder/backup"
+    "${old[@]}" verify "$folder/backup"
+    new di restore "$folder/backup"
+    for name in ada cy di; do
+        expect "$(new $name --json spaces | root)" "$("${old[@]}" --json spaces | root)"
+    done
+
+    [ -n "$2" ] || return 0
+    kill $! && wait $!
+    mkdir -p "$2"
+    new ada --json export board > "$2/export.json"
+    "${old[@]}" --json spaces > "$2/spaces.json"
+    rm -f "$folder/released/lock"
+    cp -r "$folder/released" "$folder/backup" "$2"
+}
+
 transport=tcp/0 meet "$1" "$2" 1 > /dev/null
 transport=udp/0/quic-v1 meet "$2" "$1" 2 > /dev/null
 echo "both builds sync open and closed spaces, as host and as guest"
+transport=tcp/0 program=$2 pass_tables "$1" "${3:-}" > /dev/null
+echo "the released build stores, proves, backs up and passes on tables"

@@ -240,7 +240,7 @@ the ids of others.")]
     /// Read and edit a document. It holds text and nested data that several people can edit at once.
     #[command(subcommand)]
     Doc(Doc),
-    /// Import a table, JSON records, or the output of `export`.
+    /// Import CSV, JSON records, or the output of `export`.
     Import(Import),
     /// Copy the data of one space into another.
     Merge(Merge),
@@ -252,10 +252,13 @@ Documents keep their history, and backups keep what they hold.")]
         /// The space's name, or the start of its id.
         space: String,
     },
-    /// Print a space or an object as JSON.
+    /// Print a space or an object as JSON, or a table as CSV.
     Export {
         /// SPACE or SPACE/PATH.
         target: String,
+        /// Print a table as CSV. Text that looks like a formula or a number gets an apostrophe before it.
+        #[arg(long)]
+        csv: bool,
     },
     /// Apply several changes as one transaction. The input is JSON lines.
     Batch(Batch),
@@ -435,7 +438,7 @@ impl Command {
             Self::Adopt(Adopt { space, .. })
             | Self::Rename { space, .. }
             | Self::Merge(Merge { into: space, .. }) => Some(space),
-            Self::Import(Import { target, .. }) | Self::Export { target } | Self::Watch { target } => {
+            Self::Import(Import { target, .. }) | Self::Export { target, .. } | Self::Watch { target } => {
                 Some(target)
             }
             Self::Explain(Explain { target, .. }) => Some(target),

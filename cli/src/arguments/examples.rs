@@ -226,10 +226,12 @@ doc compact board/plan
 doc compact board/plan --json
 import board/cities cities.json
 import board/cities cities.csv --key name
+import board/tasks tasks.csv --kind table --key id
 import board board.json                     # what `export board` wrote
 import board/cities -                       # from standard input
 export board
 export board/cities --json
+export board/tasks --csv
 batch board acts.jsonl
 batch board --once import-7                 # from standard input, once
 watch board

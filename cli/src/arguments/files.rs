@@ -9,14 +9,15 @@ use super::values::{encoding, kind};
 #[derive(Debug, Args)]
 #[command(after_help = "\
 It reads JSON, JSON lines, CSV and TSV, and detects encoding, separator and header. It checks the whole input before it writes.
-Unchanged rows are skipped, and no row is deleted. Into a pipe it prints the number of rows.")]
+Unchanged rows are skipped, and no row is deleted. In a table, only the fields that differ are written.
+Into a pipe it prints the number of rows.")]
 pub(crate) struct Import {
     /// SPACE/PATH, or SPACE for the export of a whole space.
     pub(crate) target: String,
     /// The file; `-` reads standard input.
     pub(crate) file: String,
-    /// Make a map of records, with this column or field as the key.
-    #[arg(long, value_name = "COLUMN", conflicts_with = "kind")]
+    /// The column or field that holds the key of each record. A new object is a map, unless --kind is `table`.
+    #[arg(long, value_name = "COLUMN")]
     pub(crate) key: Option<String>,
     /// The kind of a new object, as `ls` prints it. Default: detected from the input.
     #[arg(long, value_parser = kind)]

@@ -43,9 +43,17 @@ fn explained(space: &Space, object: &Explained, peer: Option<&PeerId>) -> Value 
     let token = |why: &Why| why.key.as_ref()?.as_i64()?.try_into().ok();
     let shows =
         |why: &Why| fence.as_ref().is_none_or(|shown| shown.as_ref().map(|shown| shown.0) == token(why));
+    let row = |why: &Why| {
+        let mut said = row(space, *kind, (why, shows(why)), peer);
+        // No single write need show the merged record.
+        if *kind == Kind::TABLE {
+            said["record"] = json!(space.table::<rejoin::Value>(path).get(&why.key).ok().flatten());
+        }
+        said
+    };
     json!({
         "space": space.name(), "path": path, "kind": kind.to_string(), "rule": rule,
-        "rows": rows.iter().map(|why| row(space, *kind, (why, shows(why)), peer)).collect::<Vec<_>>(),
+        "rows": rows.iter().map(row).collect::<Vec<_>>(),
         "more": more, "since": since.map(|since| since.millis()),
     })
 }

@@ -5,7 +5,7 @@ use std::ops::ControlFlow;
 use rejoin::core::crdt::document::{self, Loaded};
 use rejoin::core::crdt::{
     BoundedCounterView, DocumentView, FencedView, FlagView, GCounterView, Keys, ListView, LogView,
-    LwwMapView, LwwRegisterView, MvRegisterView, OrSetView, PnCounterView, QueueView,
+    LwwMapView, LwwRegisterView, MvRegisterView, OrSetView, PnCounterView, QueueView, TableView,
 };
 use rejoin::core::row::{Kind, Object, ReadRows};
 use rejoin::core::value::decode_element;
@@ -15,6 +15,7 @@ use serde_json::json;
 
 use super::data::Pair;
 use super::resolve;
+use super::table::Keyed;
 use super::{data, documents, queue, sequences};
 use crate::answer::{Answer, CHUNK_BYTES, Part};
 use crate::failure::Failure;
@@ -92,7 +93,7 @@ impl Out<'_, '_> {
                     Ok(LwwMapView::at(path)?.visit(rows, &Keys::All, |key, value| field(out, key, value))?)
                 });
             }
-            Kind::LWW_MAP | Kind::OR_SET | Kind::LIST | Kind::LOG | Kind::QUEUE => {
+            Kind::LWW_MAP | Kind::TABLE | Kind::OR_SET | Kind::LIST | Kind::LOG | Kind::QUEUE => {
                 return self.within(['[', ']'], |out| out.items(snapshot, path, kind));
             }
             Kind::PN_COUNTER => json!(PnCounterView::at(path)?.value(rows)?),
@@ -127,6 +128,9 @@ impl Out<'_, '_> {
         match kind {
             Kind::LWW_MAP => LwwMapView::at(path)?
                 .visit(rows, &Keys::All, |key, value| self.next().value(&Pair { key, value }))?,
+            Kind::TABLE => TableView::at(path)?.visit(rows, &Keys::All, |key, record| {
+                self.next().value(&Keyed { key, record: Value::Map(record.into_fields()) })
+            })?,
             Kind::OR_SET => {
                 OrSetView::at(path)?.visit(rows, &Keys::All, |element| self.next().value(&element))?
             }

@@ -201,7 +201,13 @@ async fn with_data(
             };
             import::import(node, (asked, request.arguments.as_text), file, receipt, answer).await
         }
-        Command::Export { target } => block_in_place(|| export::export(node, target, !request.json, answer)),
+        Command::Export { csv: true, .. } if request.json => {
+            Err(Failure::usage("--csv and --json are two formats: leave one out".into()))
+        }
+        Command::Export { target, csv: true } => block_in_place(|| table::export_csv(node, target, answer)),
+        Command::Export { target, .. } => {
+            block_in_place(|| export::export(node, target, !request.json, answer))
+        }
         Command::Batch(asked) => batch::batch(node, asked, text, receipt, answer).await,
         Command::Merge(asked) => copy::merge(node, asked, receipt, answer).await,
         Command::Purge { space } => spaces::purge(node, space, answer).await,

@@ -1,5 +1,6 @@
 //! Reads input files in the formats that users have, and reports the position of each error.
 
+pub(crate) mod cell;
 pub(crate) mod encoding;
 mod file;
 pub(crate) mod json;

@@ -7,11 +7,12 @@ use std::io::BufReader;
 
 use csv::StringRecord;
 use rejoin::Value;
+use serde::{Deserialize, Serialize};
 
 use super::file::from_start;
 use super::mistake::{Mistake, Place};
-use super::number;
 use super::quotes::Quotes;
+use super::{cell, number};
 
 const SEPARATORS: &[u8] = b",;\t|";
 /// Number of rows that are searched for the header.
@@ -25,6 +26,18 @@ pub(crate) struct Table<'a> {
     header_line: u64,
     columns: Vec<Column>,
     key: usize,
+    /// It becomes a table of records, so cells may be guarded text or JSON. See [`cell`].
+    pub(crate) has_records: bool,
+}
+
+/// One field of an imported record.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Field {
+    pub(crate) name: String,
+    /// `None` for an empty cell.
+    pub(crate) value: Option<Value>,
+    /// The cell that the value was read from, if it could stand for another value.
+    pub(crate) cell: Option<String>,
 }
 
 /// Statistics of a column's cells so far. Empty cells do not count.
@@ -85,7 +98,7 @@ impl<'a> Table<'a> {
             let (mut rows, mut row) = (Rows::new(file, *separator)?, StringRecord::new());
             for _ in 0..HEAD_ROWS {
                 let Ok(Some(line)) = rows.next(&mut row) else { break };
-                let at = find_column(&row, key.unwrap_or("key"));
+                let at = find_column(&row, key.unwrap_or(cell::KEY));
                 let rank = (at.is_none(), Reverse(filled(&row)), line);
                 if best.as_ref().is_none_or(|(best, ..)| rank < *best) {
                     best = Some((rank, *separator, at, row.clone()));
@@ -121,7 +134,7 @@ impl<'a> Table<'a> {
                 .mistake(format!("two columns are named `{}`; rename one", &header[at])));
         }
         let columns = header.iter().map(|name| Column { name: name.trim().to_owned(), ..Column::default() });
-        Ok(Self { file, separator, header_line, columns: columns.collect(), key })
+        Ok(Self { file, separator, header_line, columns: columns.collect(), key, has_records: false })
     }
 
     /// Reads all rows to find the numeric and boolean columns. Returns notes about doubtful input.
@@ -132,7 +145,12 @@ impl<'a> Table<'a> {
         self.each_row(|line, row| {
             let key = row[self.key].trim().trim_end_matches(':');
             totals = TOTALS.iter().any(|word| key.eq_ignore_ascii_case(word)).then_some(line);
-            columns.iter_mut().zip(row).for_each(|(column, cell)| column.note(cell.trim(), self.separator));
+            let is_plain = |text: &str| {
+                !self.has_records || (cell::guarded(text).is_none() && cell::nested(text).is_none())
+            };
+            for (column, cell) in columns.iter_mut().zip(row).filter(|(_, cell)| is_plain(cell)) {
+                column.note(cell.trim(), self.separator);
+            }
             Ok(())
         })?;
         self.columns = columns;
@@ -164,6 +182,35 @@ impl<'a> Table<'a> {
             let cells = self.columns.iter().zip(row).filter(|(column, _)| !column.name.is_empty());
             let record = cells.map(|(column, cell)| (column.name.clone(), column.value(cell))).collect();
             visit(cell_at(line, self.key), row[self.key].trim(), record)
+        })
+    }
+
+    /// Visits each row as the key and the fields of a record.
+    pub(crate) fn fields(
+        &self,
+        as_text: bool,
+        mut visit: impl FnMut(Place, Value, Vec<Field>) -> Result<(), Mistake>,
+    ) -> Result<(), Mistake> {
+        let marked = |text: &str| {
+            cell::guarded(text).map(Value::from).or_else(|| cell::nested(text).filter(|_| !as_text))
+        };
+        self.each_row(|line, row| {
+            let key = &row[self.key];
+            // An export adds the column `key`, which is no field.
+            let is_key = |column: &Column, text: &str| {
+                column.name == cell::KEY && text.trim_start_matches('\'') == key.trim_start_matches('\'')
+            };
+            let cells = self
+                .columns
+                .iter()
+                .zip(row)
+                .filter(|(column, text)| !column.name.is_empty() && !is_key(column, text));
+            let fields = cells.map(|(column, text)| Field {
+                name: cell::guarded(&column.name).unwrap_or(&column.name).to_owned(),
+                value: (!text.trim().is_empty()).then(|| marked(text).unwrap_or_else(|| column.value(text))),
+                cell: Some(text.to_owned()).filter(|text| !as_text || text.is_empty()),
+            });
+            visit(cell_at(line, self.key), marked(key).unwrap_or_else(|| key.trim().into()), fields.collect())
         })
     }
 

@@ -37,11 +37,17 @@ fn of_object(object: &Value, look: Look) -> String {
 fn of_row(row: &Value, look: Look) -> Vec<String> {
     let (live, gone) = (items(&row["live"]), items(&row["gone"]));
     let wins = live.first().map_or(0, |first| first["time"].as_u64().unwrap_or(0));
-    let mut lines = Vec::new();
+    let (mut lines, record) = (Vec::new(), &row["record"]);
+    if record.is_object() {
+        lines.push(format!("{} {}", look.paint(Tone::Good, "shows"), look.visible(record.to_string())));
+    }
+    let value = |write: &Value| shown(&differing(&write["value"], record), look);
     for write in live {
-        let words = format!("{}, written {}", shown(&write["value"], look), by(write, look));
+        let words = format!("{}, written {}", value(write), by(write, look));
         let tie = if write["time"].as_u64() == Some(wins) { "a smaller id" } else { "an earlier timestamp" };
         lines.push(match write["shows"] == true {
+            true if *record == write["value"] && record.is_object() => format!("written {}", by(write, look)),
+            true if record.is_object() => format!("merged with a version that had {words}"),
             true => format!("{} {words}", look.paint(Tone::Good, "shows")),
             false => {
                 format!("{} {words}: a concurrent write with {tie}", look.paint(Tone::Waits, "lost"))
@@ -58,9 +64,18 @@ fn of_row(row: &Value, look: Look) -> Vec<String> {
             (author, Some(at)) => format!("{} {}", who(author, look), when(at)),
             _ => "an unknown device (a bulk sync does not name it)".into(),
         };
-        format!("was {}, written {}; {how} by {end}", shown(&write["value"], look), by(write, look))
+        format!("was {}, written {}; {how} by {end}", value(write), by(write, look))
     }));
     lines
+}
+
+/// The fields in which one version of a record differs from the shown one. A missing field is null. Other values stay whole.
+fn differing(version: &Value, record: &Value) -> Value {
+    let Some((old, new)) = version.as_object().zip(record.as_object()).filter(|(old, new)| old != new) else {
+        return version.clone();
+    };
+    let names = old.keys().chain(new.keys()).filter(|name| old.get(*name) != new.get(*name));
+    names.map(|name| (name.clone(), version[name].clone())).collect()
 }
 
 /// The delivery status of a change for each peer.

@@ -18,6 +18,8 @@ pub(crate) enum Render {
     Json,
     /// JSON over several lines.
     Pretty,
+    /// Pieces of CSV.
+    Csv,
     /// A ticket with its QR code.
     Code,
     /// One field of the value.
@@ -111,6 +113,7 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
         Command::Table(command) => of_table(command),
         Command::Query(_) => Render::Table(&["key", "value"]),
         Command::Feed { .. } => Render::Feed,
+        Command::Export { csv: true, .. } => Render::Csv,
         Command::Export { .. } | Command::Sync { .. } => Render::Pretty,
         command => of_object(command),
     }
@@ -187,7 +190,7 @@ impl Render {
             return plain(token);
         }
         match self {
-            Self::Json => value.to_string(),
+            Self::Json | Self::Csv => value.to_string(),
             Self::Pretty => format!("{value:#}"),
             Self::Code => {
                 let ticket = data(&value["ticket"]);

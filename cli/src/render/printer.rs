@@ -50,6 +50,9 @@ impl Printer {
             Said::Part(part) if matches!(self.render, Render::Json | Render::Pretty) => {
                 io::stdout().write_all(self.joiner.text(part).as_bytes())?
             }
+            Said::Part(part) if self.render == Render::Csv => {
+                io::stdout().write_all(self.look.visible(self.joiner.text(part)).as_bytes())?
+            }
             Said::Part(Part::Rows(rows)) => self.value(&serde_json::from_str(&format!("[{rows}]"))?)?,
             Said::Part(Part::Json(_) | Part::End) => {}
         }

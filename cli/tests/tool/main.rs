@@ -10,6 +10,7 @@
 //! | [`errors`] | a user's mistake gives one helpful line and the right exit code, and loses nothing |
 //! | [`intent`] | data changes only when the user intends it to |
 //! | [`import`] | common file formats; round trips of every kind |
+//! | [`table`] | the verbs of tables, their queries, imports and exports |
 //! | [`streams`] | long answers in parts; one space of many |
 //! | [`owners`] | lost keys, shrinking backups, purging and merging |
 //! | [`members`] | quotas, revoking as of a time, leaving, names |
@@ -68,4 +69,5 @@ mod secret;
 mod shapes;
 mod streams;
 mod support;
+mod table;
 mod terminal;

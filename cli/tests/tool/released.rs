@@ -71,6 +71,30 @@ fn a_backup_of_an_open_and_a_closed_space_is_restored() {
     assert_reads_as_released(&home);
 }
 
+/// The released device stored these rows without reading them. They also pin the bytes of a table's payload.
+#[test]
+fn tables_that_a_released_device_stored_read_the_same() {
+    let json = |name: &str| serde_json::from_str::<Value>(&text(&format!("../tables/{name}"))).expect("JSON");
+    let (upgraded, restored, guest) = (member("../tables/released"), Home::empty(), Home::empty());
+    restored.json(&["restore", fixture("../tables/backup").to_str().expect("UTF-8")]);
+    guest.json(&["join", upgraded.ask("ticket board")["ticket"].as_str().expect("a ticket")]);
+    let serving = upgraded.serve(&[]);
+    guest.json(&["sync", "board", &serving.address]);
+    serving.stop();
+    for home in [&upgraded, &restored, &guest] {
+        assert_eq!(home.ask("export board"), json("export.json"));
+        assert_eq!(home.ask("spaces")[0]["root"], json("spaces.json")[0]["root"]);
+        let versions = &home.ask("explain board/tasks t1")[0]["rows"][0]["live"];
+        assert_eq!(
+            versions.as_array().map(Vec::len),
+            Some(2),
+            "the concurrent edits are merged on each read"
+        );
+        home.line("table rm board/people ada").refused(1, "holds it");
+        home.json(&["verify"]);
+    }
+}
+
 #[test]
 fn members_removals_and_tickets_still_hold() {
     let ada = owner();

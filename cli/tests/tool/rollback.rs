@@ -148,6 +148,27 @@ fn writes_lost_in_a_fork_can_be_listed() {
 }
 
 #[test]
+fn a_record_lost_in_a_fork_is_recovered() {
+    let (home, other) = (Home::with_space("board"), Home::empty());
+    home.ask("table insert board/t t1 n=0");
+    other.json(&["join", home.ask("ticket board")["ticket"].as_str().expect("a ticket")]);
+    meet(&[&home, &other]);
+    let image = fs::read(home.file()).expect("read");
+    home.ask("table insert board/t t2 n=2");
+    meet(&[&home, &other]);
+    fs::write(home.file(), &image).expect("written");
+    home.ask("table insert board/t t3 n=3");
+    meet(&[&home, &other]);
+
+    let lost = home.ask("lost board")[0].clone();
+    assert_eq!(lost["kind"], "table");
+    let recover = format!("table recover board/t {}", lost["key"].as_str().expect("a key"));
+    assert_eq!(home.ask(&recover)["record"], lost["value"]);
+    assert_eq!(home.ask("table query board/t --count")["count"], 3);
+    home.line(&recover).refused(1, "lists no write");
+}
+
+#[test]
 fn a_restored_backup_loses_nothing_and_resurrects_nothing() {
     let home = Home::with_space("board");
     import(&home, 0..500).fine();

@@ -160,6 +160,7 @@ const SCRIPT: &[(&str, &[&str], Option<&str>)] = &[
     ("table-adopt", &["table", "adopt", "other/people"], None),
     ("table-missing", &["table", "missing", "other/tasks", "owner", "other/people"], None),
     ("table-rm", &["table", "rm", "other/tasks", "t2"], None),
+    ("export-table", &["export", "other/tasks"], None),
     ("table-holds", &["table", "holds", "other/tasks", "owner", "other/people"], None),
 ];
 

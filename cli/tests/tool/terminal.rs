@@ -81,6 +81,22 @@ fn tables_fit_the_terminal_and_omit_nothing() {
 }
 
 #[test]
+fn a_table_gets_a_column_for_each_field() {
+    let home = Home::with_space("board");
+    home.ask("table insert board/t t1 title=Ship due=7");
+    home.ask("table insert board/t t2 title=\u{1b}[2J \u{7}=true");
+    for verb in ["ls", "query"] {
+        let text = shown(home.command(&["table", verb, "board/t", "--color", "never"]), 80);
+        let lines: Vec<Vec<&str>> = text.lines().map(|line| line.split_whitespace().collect()).collect();
+        assert_eq!(
+            lines,
+            [&["key", r"\u{7}", "due", "title"][..], &["t1", "7", "Ship"], &["t2", "true", r"\u{1b}[2J"]]
+        );
+    }
+    assert!(!shown(home.command(&["export", "board/t", "--csv"]), 80).contains('\u{1b}'));
+}
+
+#[test]
 fn colours_are_on_unless_disabled() {
     let home = board();
     let is_coloured = |arguments: &[&str], variable: Option<(&str, &str)>| {

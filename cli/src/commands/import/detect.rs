@@ -26,6 +26,8 @@ pub(super) enum Layout {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
     Pair,
+    /// A key and its record, as the export of a table has them.
+    Record,
     Logged,
     Job,
     /// An object in the export of a space.
@@ -42,6 +44,7 @@ pub(super) fn form(raw: &Raw) -> Form {
     let has = |names: &[&str]| names.iter().all(|name| fields.contains_key(*name));
     match fields.len() {
         2 if has(&["key", "value"]) => Form::Pair,
+        2 if has(&["key", "record"]) => Form::Record,
         3 | 4 if has(&["kind", "path", "value"]) => Form::Object,
         _ if has(&["author", "place", "time", "value"]) => Form::Logged,
         _ if has(&["id", "stage", "tries", "value"]) => Form::Job,
@@ -55,7 +58,7 @@ pub(super) fn layout(file: &File, asked: &Import, kind: Option<Kind>) -> Result<
     let first = json.value().ok().filter(|raw| serde_json::from_slice::<IgnoredAny>(&raw.text).is_ok());
     let next = json.peek()?;
     let ending = asked.file.rsplit('.').next().unwrap_or_default().to_ascii_lowercase();
-    let may_be_map = kind.is_none_or(|kind| kind == Kind::LWW_MAP);
+    let may_be_map = kind.is_none_or(|kind| [Kind::LWW_MAP, Kind::TABLE].contains(&kind));
     let is_json = match start {
         b'{' | b'[' => first.is_some() || !["csv", "tsv"].contains(&&*ending),
         _ => {
@@ -69,6 +72,7 @@ pub(super) fn layout(file: &File, asked: &Import, kind: Option<Kind>) -> Result<
         _ if start == b'[' && next != Some(b'[') => Layout::Whole,
         Some(_) if next.is_some_and(|next| next == start) => Layout::Lines,
         Some(first) if may_be_map && form(&first) == Form::Pair => Layout::Lines,
+        Some(first) if kind == Some(Kind::TABLE) && form(&first) == Form::Record => Layout::Lines,
         _ if start != b'[' && (is_sequence || asked.key.is_some()) => Layout::Lines,
         _ => Layout::Whole,
     })
@@ -87,6 +91,7 @@ pub(super) fn kind(file: &File, layout: Layout) -> Result<(Kind, Option<String>)
     let mut json = json(file)?;
     let kind = match (form, json.peek()?) {
         (Form::Logged, _) => return Ok((Kind::LOG, None)),
+        (Form::Record, _) => return Ok((Kind::TABLE, None)),
         (Form::Job, _) => return Ok((Kind::QUEUE, None)),
         (Form::Pair, _) | (_, Some(b'{')) => return Ok((Kind::LWW_MAP, None)),
         (_, Some(b'[')) if is_set(&mut json) => Kind::OR_SET,

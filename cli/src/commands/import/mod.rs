@@ -3,12 +3,14 @@
 mod detect;
 mod document;
 mod read;
+mod records;
 mod row;
 mod write;
 
 use std::fs::File;
 
 use rejoin::core::codec;
+use rejoin::core::crdt::Hold;
 use rejoin::core::row::{Kind, Object};
 use rejoin::{Commit, Error, Node, Space};
 use serde_json::json;
@@ -28,6 +30,32 @@ use write::Writer;
 /// Rows and bytes of one transaction: well below what a transaction may hold.
 const ROWS: usize = 2000;
 const BYTES: usize = 512 * 1024;
+
+/// The kinds with keys. Both are at one path after `table adopt`.
+const KEYED: [Kind; 2] = [Kind::LWW_MAP, Kind::TABLE];
+/// The set in which a space keeps the rules of `table holds`.
+const HOLDS: &str = "rejoin/holds";
+
+/// Tables that refer to each other may come in any order, so writing takes up to three passes over the spool.
+#[derive(Clone, Copy)]
+enum Pass<'a> {
+    /// All rows, without the references of these holds whose targets are still missing.
+    Rows(&'a [Hold]),
+    /// Those references.
+    References,
+    /// The holds in the input. They come last, because its records may have lost their targets.
+    Holds,
+}
+
+impl Pass<'_> {
+    fn takes(self, path: &str, kind: Kind) -> bool {
+        match self {
+            Self::Rows(_) => path != HOLDS,
+            Self::References => kind == Kind::TABLE,
+            Self::Holds => path == HOLDS,
+        }
+    }
+}
 
 impl Record {
     fn row(&self) -> Row {
@@ -53,20 +81,23 @@ pub(super) async fn import(
 ) -> Result<(), Failure> {
     let (space, path) = resolve::space_or_object(node, &asked.target)?;
     let (mut reading, mut counts) = (Reading::new(asked)?, Counts::default());
+    if let Some(kind) = asked.kind.filter(|kind| asked.key.is_some() && !KEYED.contains(kind)) {
+        return Err(Failure::usage(format!("a {kind} has no keys: leave out --key, or pass --kind table")));
+    }
+    let holds = Hold::all(&space.snapshot()?.rows()).map_err(Error::from)?;
     block_in_place(|| {
         let (text, guess) = encoding::utf8(file, asked.encoding)?;
         reading.notes.extend(guess);
         let kinds = path.map(|path| super::export::kinds_at(&space.snapshot()?, path)).transpose()?;
-        let existing = kinds.and_then(|kinds| <[Kind; 1]>::try_from(kinds).ok()).map(|[kind]| kind);
+        let existing =
+            kinds.filter(|kinds| kinds.len() == 1 || *kinds == KEYED).and_then(|mut kinds| kinds.pop());
         reading.file(&text, path, asked.kind.or(existing), as_text)?;
-        for (path, kind) in &reading.objects {
-            space.batch(|batch| batch.check(&Object::new(*kind, path)?)).detach()?;
-        }
+        check_kinds(&space, &reading.objects)?;
         counts.rows = count(&mut reading.spool, asked.last_wins)?;
-        Ok::<_, Failure>(())
+        records::check_references(&space, &holds, &mut reading)
     })?;
     reading.notes.drain(..).for_each(|note| answer.note(note));
-    write(&space, reading, &mut counts, answer).await.map_err(|failure| {
+    write_all(&space, reading, &holds, &mut counts, answer).await.map_err(|failure| {
         let words =
             format!("{}; of {} rows {} are saved, import again", failure.words, counts.rows, counts.saved);
         Failure { words, ..failure }
@@ -77,6 +108,18 @@ pub(super) async fn import(
     Ok(())
 }
 
+/// Refuses an object whose path holds another kind. A table and its map may come to a path that has either.
+fn check_kinds(space: &Space, objects: &[(String, Kind)]) -> Result<(), Error> {
+    let check = |path: &str, kind| space.batch(|batch| batch.check(&Object::new(kind, path)?)).detach();
+    objects.iter().try_for_each(|(path, kind)| {
+        check(path, *kind).or_else(|error| {
+            let is_pair =
+                KEYED.contains(kind) && KEYED.iter().all(|kind| objects.contains(&(path.clone(), *kind)));
+            if is_pair && KEYED.iter().any(|kind| check(path, *kind).is_ok()) { Ok(()) } else { Err(error) }
+        })
+    })
+}
+
 /// Counts the distinct rows. A repeated key is a mistake; a repeated element of a set is not.
 fn count(spool: &mut Spool, last_wins: bool) -> Result<u64, Mistake> {
     let (mut sorted, mut rows, mut repeats, mut first) = (spool.sorted()?, 0, 0, None);
@@ -84,7 +127,7 @@ fn count(spool: &mut Spool, last_wins: bool) -> Result<u64, Mistake> {
         rows += u64::from(later.is_none());
         let Some(later) = later.filter(|_| !last_wins) else { continue };
         let key = match record.row() {
-            Row::Entry(key, _) => format!("key {}", json!(key)),
+            Row::Entry(key, _) | Row::Record(key, _) => format!("key {}", json!(key)),
             Row::Logged(..) => "place".into(),
             Row::Job { .. } => "id".into(),
             Row::Plain(_) | Row::Document(..) => continue,
@@ -99,18 +142,38 @@ fn count(spool: &mut Spool, last_wins: bool) -> Result<u64, Mistake> {
     )))
 }
 
-async fn write(
+async fn write_all(
     space: &Space,
     mut reading: Reading<'_>,
+    holds: &[Hold],
     counts: &mut Counts,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
+    if write(space, &mut reading, Pass::Rows(holds), counts, answer).await? {
+        write(space, &mut reading, Pass::References, counts, answer).await?;
+    }
+    if reading.objects.iter().any(|(path, _)| path == HOLDS) {
+        write(space, &mut reading, Pass::Holds, counts, answer).await?;
+    }
+    Ok(space.saved().await?)
+}
+
+/// Returns whether references were postponed.
+async fn write(
+    space: &Space,
+    reading: &mut Reading<'_>,
+    pass: Pass<'_>,
+    counts: &mut Counts,
+    answer: &mut Answer<'_>,
+) -> Result<bool, Failure> {
+    let (is_repeat, mut has_postponed) = (matches!(pass, Pass::References), false);
+    let holds = if let Pass::Rows(holds) = pass { holds } else { &[] };
     let unreadable = |error| Failure::other(Mistake::from(error).0);
     let mut sorted = reading.spool.sorted().map_err(unreadable)?;
     let (mut next, mut size) = (sorted.next().map_err(unreadable)?, 0);
     let mut last: Option<Commit<usize>> = None;
     for (index, (path, kind)) in reading.objects.iter().enumerate() {
-        let mut writer = Writer::new(space, path, *kind, reading.asked.force)?;
+        let mut writer = Writer::new(space, path, *kind, reading.asked.force && !is_repeat, holds)?;
         while next.as_ref().is_some_and(|(record, _)| record.object == index) {
             let (mut rows, mut bytes) = (Vec::new(), 0);
             while let Some((record, later)) =
@@ -122,14 +185,17 @@ async fn write(
                 }
                 next = sorted.next().map_err(unreadable)?;
             }
-            let count = rows.len() as u64;
+            if !pass.takes(path, *kind) {
+                continue;
+            }
+            let count = if is_repeat { 0 } else { rows.len() as u64 };
             let commit = writer.write(rows);
             answer.wrote();
             // One transaction waits for the disk while the next is written.
             let saved = save(last.take(), counts).await;
             if saved.is_err() || !commit.is_made() {
                 // Awaited, so that closing the node does not report the failure again.
-                return Ok(saved.and(commit.await.map(drop))?);
+                return Ok(saved.and(commit.await.map(|_| false))?);
             }
             last = Some(commit);
             (counts.written, counts.transactions, size) =
@@ -145,9 +211,10 @@ async fn write(
             // Unchanged rows wait for no disk, and the node has other work too.
             tokio::task::yield_now().await;
         }
+        has_postponed |= writer.records.has_postponed;
     }
     save(last, counts).await?;
-    Ok(space.saved().await?)
+    Ok(has_postponed)
 }
 
 async fn save(commit: Option<Commit<usize>>, counts: &mut Counts) -> Result<(), Error> {

@@ -11,19 +11,22 @@ use rejoin::{JobId, Stage, Value};
 use serde::Deserialize;
 
 use super::detect::{self, Form, Layout};
-use super::document;
 use super::row::Row;
+use super::{document, records};
 use crate::arguments::{self, Import};
 use crate::commands::data::Pair;
 use crate::commands::spool::{Record, Spool};
+use crate::commands::table::Keyed;
 use crate::input::json::{Json, Raw};
-use crate::input::table::Table;
+use crate::input::table::{Field, Table};
 use crate::input::{Mistake, Place};
 
 /// Maximum number of items in an imported list, because every use of a list reads all of it.
 const LIST_ITEMS: u64 = 100_000;
 /// Room for the position that a list stores with each value.
 const POSITION_BYTES: usize = 64;
+/// Room for the stamp of a new record. Each of its fields needs two more bytes.
+const STAMP_BYTES: usize = 32;
 /// Maximum JSON size of a document, or of an object whose value comes before its kind.
 const WHOLE_BYTES: usize = 32 * 1024 * 1024;
 
@@ -61,13 +64,15 @@ impl<'a> Reading<'a> {
         kind: Option<Kind>,
         as_text: bool,
     ) -> Result<(), Mistake> {
-        let kind = self.asked.key.as_ref().map(|_| Kind::LWW_MAP).or(kind);
+        let is_table = kind == Some(Kind::TABLE);
+        let kind = self.asked.key.as_ref().filter(|_| !is_table).map(|_| Kind::LWW_MAP).or(kind);
+        // The export of a table and the map at its path lists both objects.
+        let may_list = kind.is_none() || (is_table && self.asked.key.is_none() && self.asked.kind.is_none());
         let layout = detect::layout(file, self.asked, kind)?;
-        let is_space =
-            path.is_none() || (kind.is_none() && detect::first_form(file, layout)? == Form::Object);
+        let is_space = path.is_none() || (may_list && detect::first_form(file, layout)? == Form::Object);
         match (layout, path) {
             (Layout::Empty, _) => Ok(()),
-            (Layout::Table, Some(path)) => self.table(file, path, as_text),
+            (Layout::Table, Some(path)) => self.table(file, path, is_table, as_text),
             (_, Some(path)) if !is_space => {
                 let (kind, note) =
                     kind.map_or_else(|| detect::kind(file, layout), |kind| Ok((kind, None)))?;
@@ -102,10 +107,15 @@ impl<'a> Reading<'a> {
         self.rows_of_object = 0;
     }
 
-    fn table(&mut self, file: &File, path: &str, as_text: bool) -> Result<(), Mistake> {
+    fn table(&mut self, file: &File, path: &str, has_records: bool, as_text: bool) -> Result<(), Mistake> {
         let mut table = Table::open(file, self.asked.key.as_deref())?;
+        table.has_records = has_records;
         if !as_text {
             self.notes.extend(table.detect_types()?);
+        }
+        if has_records {
+            self.begin(path, Kind::TABLE);
+            return table.fields(as_text, |place, key, fields| self.push(place, &Row::Record(key, fields)));
         }
         self.begin(path, Kind::LWW_MAP);
         table.records(|place, key, mut record| {
@@ -163,9 +173,9 @@ impl<'a> Reading<'a> {
         kind: Kind,
         texts: Option<BTreeSet<String>>,
     ) -> Result<(), Mistake> {
-        if kind == Kind::LWW_MAP && json.peek()? != Some(b'[') {
+        if [Kind::LWW_MAP, Kind::TABLE].contains(&kind) && json.peek()? != Some(b'[') {
             return json.fields(|json, key, place| {
-                self.push(place, &Row::Entry(key.into(), json.value()?.parse()?))
+                self.push(place, &keyed(kind, place, key.into(), json.value()?.parse()?)?)
             });
         }
         if has_rows(kind) {
@@ -199,20 +209,22 @@ impl<'a> Reading<'a> {
 
     fn row(&mut self, raw: &Raw, kind: Kind) -> Result<(), Mistake> {
         let row = match (kind, &self.asked.key) {
-            (Kind::LWW_MAP, Some(field)) => {
+            (Kind::LWW_MAP | Kind::TABLE, Some(field)) => {
                 let record: Value = raw.parse()?;
                 let key = record
                     .as_map()
                     .and_then(|fields| fields.get(field))
                     .filter(|key| !key.is_null())
                     .cloned();
-                Row::Entry(
-                    key.ok_or_else(|| raw.place.mistake(format!("this record has no `{field}`")))?,
-                    record,
-                )
+                let key = key.ok_or_else(|| raw.place.mistake(format!("this record has no `{field}`")))?;
+                keyed(kind, raw.place, key, record)?
             }
-            (Kind::LWW_MAP, None) => match raw.parse() {
-                Ok(Pair { key, value }) if raw.text.starts_with(b"{") => Row::Entry(key, value),
+            (Kind::TABLE, None) if detect::form(raw) == Form::Record => {
+                let Keyed { key, record } = raw.parse()?;
+                keyed(kind, raw.place, key, record)?
+            }
+            (Kind::LWW_MAP | Kind::TABLE, None) => match raw.parse() {
+                Ok(Pair { key, value }) if raw.text.starts_with(b"{") => keyed(kind, raw.place, key, value)?,
                 Err(mistake) if detect::form(raw) == Form::Pair => return Err(mistake),
                 _ => {
                     raw.parse::<serde_json::Value>()?;
@@ -257,23 +269,43 @@ impl<'a> Reading<'a> {
     /// Checks the limits. Returns bytes that are equal for rows that would replace each other.
     fn checked_key(&self, row: &Row) -> Result<Vec<u8>, DataError> {
         let (path, kind) = self.objects.last().expect("an object was begun");
-        let element = |key: &Value| encode_element(&key.as_i64().map_or_else(|| key.clone(), Value::Int));
+        let (record, mut room) =
+            (if let Row::Record(_, fields) = row { records::given(fields) } else { Value::Null }, 0);
         let (key, value) = match row {
-            Row::Entry(key, value) => {
-                (element(key.spellings().as_ref().map_or(key, |[int, ..]| int))?, value)
+            Row::Entry(key, value) => (element_of(key)?, value),
+            Row::Record(key, fields) => {
+                room = STAMP_BYTES + 2 * fields.len();
+                (element_of(key)?, &record)
             }
-            Row::Plain(value) if *kind == Kind::OR_SET => (element(value)?, value),
+            Row::Plain(value) if *kind == Kind::OR_SET => {
+                (encode_element(&value.as_i64().map_or_else(|| value.clone(), Value::Int))?, value)
+            }
             Row::Plain(value) => (self.rows_of_object.to_be_bytes().to_vec(), value),
             Row::Logged(place, value) => (place.to_bytes().to_vec(), value),
             Row::Job { id, value, .. } => (id.clone(), value),
             Row::Document(..) => (Vec::new(), &Value::Null),
         };
         Object::new(*kind, path)?.row(&key)?;
-        let bytes = value.encode()?.len() + if *kind == Kind::LIST { POSITION_BYTES } else { 0 };
+        let bytes = value.encode()?.len() + if *kind == Kind::LIST { POSITION_BYTES } else { room };
         if bytes > PAYLOAD_BYTES { Err(ValueError::TooLong.into()) } else { Ok(key) }
     }
 }
 
+/// Bytes that are equal for all spellings of a key.
+pub(super) fn element_of(key: &Value) -> Result<Vec<u8>, ValueError> {
+    encode_element(key.spellings().as_ref().map_or(key, |[int, ..]| int))
+}
+
+/// A row of a map or of a table.
+fn keyed(kind: Kind, place: Place, key: Value, value: Value) -> Result<Row, Mistake> {
+    let field = |(name, value)| Field { name, value: Some(value), cell: None };
+    match value {
+        value if kind == Kind::LWW_MAP => Ok(Row::Entry(key, value)),
+        Value::Map(fields) => Ok(Row::Record(key, fields.into_iter().map(field).collect())),
+        _ => Err(place.mistake("a table takes only JSON objects as records; if this is a field of a record, name the key with --key FIELD")),
+    }
+}
+
 const fn has_rows(kind: Kind) -> bool {
-    matches!(kind, Kind::LWW_MAP | Kind::OR_SET | Kind::LIST | Kind::LOG | Kind::QUEUE)
+    matches!(kind, Kind::LWW_MAP | Kind::TABLE | Kind::OR_SET | Kind::LIST | Kind::LOG | Kind::QUEUE)
 }

@@ -6,11 +6,15 @@ use rejoin::core::crdt::Place as LogPlace;
 use rejoin::{Stage, Value};
 use serde::{Deserialize, Serialize};
 
+use crate::input::table::Field;
+
 /// A checked row of the input.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Row {
     /// Key and value of a map.
     Entry(Value, Value),
+    /// Key and fields of a record of a table.
+    Record(Value, Vec<Field>),
     /// An element, an item, or the whole value of a counter, register or flag.
     Plain(Value),
     Logged(LogPlace, Value),

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use rejoin::core::crdt::{
-    BoundedCounterView, FencedView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,
-    MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
+    BoundedCounterView, FencedView, FlagView, GCounterView, Hold, ListView, LogView, LwwMapView,
+    LwwRegisterView, MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
 };
 use rejoin::core::engine::WriteError;
 use rejoin::core::row::{DataError, Kind, WriteRows};
@@ -12,7 +12,11 @@ use rejoin::{Commit, JobId, Result, Space, Terms, Value};
 use serde_json::json;
 
 use super::document;
+use super::records::RecordWriter;
 use super::row::Row;
+
+/// The start of the paths of the registers that say how far a map was adopted.
+const ADOPTED: &str = "rejoin/adopted/";
 
 pub(super) struct Writer<'a> {
     space: &'a Space,
@@ -21,6 +25,7 @@ pub(super) struct Writer<'a> {
     force: bool,
     /// For a list, by the hash of a value: how often the list had it, and how often the input has so far.
     items: BTreeMap<OnceKey, (u64, u64)>,
+    pub(super) records: RecordWriter,
 }
 
 fn hash(value: &Value) -> OnceKey {
@@ -28,12 +33,18 @@ fn hash(value: &Value) -> OnceKey {
 }
 
 impl<'a> Writer<'a> {
-    pub(super) fn new(space: &'a Space, path: &'a str, kind: Kind, force: bool) -> Result<Self> {
+    pub(super) fn new(
+        space: &'a Space,
+        path: &'a str,
+        kind: Kind,
+        force: bool,
+        holds: &[Hold],
+    ) -> Result<Self> {
         let mut items = BTreeMap::<_, (u64, u64)>::new();
         if kind == Kind::LIST {
             space.list(path).values()?.iter().for_each(|value| items.entry(hash(value)).or_default().0 += 1);
         }
-        Ok(Self { space, path, kind, force, items })
+        Ok(Self { space, path, kind, force, items, records: RecordWriter::new(path, force, holds)? })
     }
 
     /// Writes rows as one transaction, which returns how many of them changed.
@@ -63,7 +74,7 @@ impl<'a> Writer<'a> {
         (seen > had).then(|| (key.act(*seen), value))
     }
 
-    fn row(&self, tx: &mut impl WriteRows<Error = WriteError>, row: Row) -> Result<bool> {
+    fn row(&mut self, tx: &mut impl WriteRows<Error = WriteError>, row: Row) -> Result<bool> {
         let path = self.path;
         match row {
             Row::Entry(key, value) => {
@@ -72,6 +83,7 @@ impl<'a> Writer<'a> {
                     && map.expires(tx, key.clone())?.is_none();
                 self.unless(shows, || map.put(tx, key, value))
             }
+            Row::Record(key, fields) => self.records.write(tx, &key, fields),
             Row::Logged(place, value) => Ok(LogView::at(path)?.import(tx, place, &value)?),
             Row::Job { id, value, stage, tries, trouble } => {
                 let id = JobId::from_bytes(&id).expect("it was an id");
@@ -95,7 +107,12 @@ impl<'a> Writer<'a> {
             }
             Kind::MV_REGISTER => {
                 let register = MvRegisterView::at(path)?;
-                self.unless(register.values(tx)?.first() == Some(&value), || register.put(tx, value))
+                let values = register.values(tx)?;
+                // An older progress would let the next `table adopt` revive removed records.
+                if path.starts_with(ADOPTED) && !values.is_empty() {
+                    return Ok(false);
+                }
+                self.unless(values.first() == Some(&value), || register.put(tx, value))
             }
             Kind::FENCED => {
                 let fenced = FencedView::at(path)?;

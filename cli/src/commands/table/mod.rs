@@ -1,5 +1,6 @@
 //! The verbs of `table`. This file reads and writes single records.
 
+mod csv;
 mod query;
 mod relations;
 mod words;
@@ -19,6 +20,7 @@ use crate::arguments::{Receipt, table as arguments, table::Table};
 use crate::failure::Failure;
 use crate::phrases::count;
 use crate::request::Request;
+pub(super) use csv::export as export_csv;
 pub(super) use write::{Change, edits_at, path_of};
 
 /// A row of a table, as commands print it and as `import` reads it.
