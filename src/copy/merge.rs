@@ -4,11 +4,12 @@ use std::ops::ControlFlow;
 
 use rejoin_core::codec;
 use rejoin_core::crdt::{BoundedCounterView, GCounterView, OnceKey, OnceView, PnCounterView};
-use rejoin_core::row::{DataError, Kind, Object, Payload, ReadRows, RowKey, WriteRows};
+use rejoin_core::row::{DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, WriteRows};
 use rejoin_core::value::{decode_element, encode_element};
 use tokio::runtime::Handle;
 
 use super::{Copied, Copier, Run, is_setting};
+use crate::handles::{adopted_version, mark_adopted};
 use crate::tasks::blocking;
 use crate::{Error, Result, Snapshot, Space, Value};
 
@@ -42,7 +43,8 @@ impl Space {
                     None if is_here && is_equal([&source, &copier.target], path, *kind)? => {
                         copier.counts(path, *kind).equal += 1
                     }
-                    None => copier.copy_object(&snapshot, &Object::new(*kind, path)?)?,
+                    None if !is_here && *kind == Kind::LWW_MAP => copier.copy_new_map(&snapshot, path)?,
+                    None => copier.copy_object(&snapshot, &Object::new(*kind, path)?, |_| true)?,
                 }
             }
             copier.finish()
@@ -75,10 +77,36 @@ fn is_equal([one, other]: [&Space; 2], path: &str, kind: Kind) -> Result<bool> {
 }
 
 impl Copier {
-    fn copy_object(&mut self, source: &Snapshot, object: &Object) -> Result<()> {
+    /// A copied entry has a new time. So if the table at its path has adopted it, a later `adopt` must skip it here too.
+    /// Otherwise it would replace the table's edits.
+    fn copy_new_map(&mut self, source: &Snapshot, path: &str) -> Result<()> {
+        let map = Object::new(Kind::LWW_MAP, path)?;
+        let Some(adopted) = adopted_version(source, path, path)?.filter(|_| self.run == Run::Write) else {
+            return self.copy_object(source, &map, |_| true);
+        };
+        let is_adopted = |entries: &[Entry]| {
+            entries.iter().max_by_key(|entry| entry.rank()).is_some_and(|entry| adopted.contains(&entry.dot))
+        };
+        self.copy_object(source, &map, is_adopted)?;
+        self.flush()?;
+        let version = self.target.replica().version_vector()?;
+        Handle::current().block_on(
+            self.target.work(|batch| mark_adopted(batch.rows(), path, path, &version)).into_future(),
+        )?;
+        self.copy_object(source, &map, |entries| !is_adopted(entries))
+    }
+
+    fn copy_object(
+        &mut self,
+        source: &Snapshot,
+        object: &Object,
+        takes: impl Fn(&[Entry]) -> bool,
+    ) -> Result<()> {
         let mut outcome = Ok(());
         source.rows().scan(object, &[], &mut |key, entries| {
-            outcome = self.row_here(key).and_then(|key| self.push(key, entries));
+            if takes(entries) {
+                outcome = self.row_here(key).and_then(|key| self.push(key, entries));
+            }
             if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         outcome

@@ -60,10 +60,10 @@ pub use queue::{Job, Queue};
 pub(crate) use register::newest;
 pub use register::{MultiRegister, Register};
 pub use set::Set;
-pub(crate) use table::is_adopted;
 pub use table::{
     Adopted, Duplicate, LiveQuery, Plan, RecordPage, RecordScan, ResultChange, Table, TableBatch, TableQuery,
 };
+pub(crate) use table::{adopted_version, is_adopted, mark_adopted};
 #[cfg(feature = "document")]
 pub use text::{TextEdits, TextWatch};
 

@@ -64,7 +64,8 @@ fn of_row(row: &Value, look: Look) -> Vec<String> {
             (author, Some(at)) => format!("{} {}", who(author, look), when(at)),
             _ => "an unknown device (a bulk sync does not name it)".into(),
         };
-        format!("was {}, written {}; {how} by {end}", value(write), by(write, look))
+        let verb = if record.is_object() && *record != write["value"] { "had" } else { "was" };
+        format!("{verb} {}, written {}; {how} by {end}", value(write), by(write, look))
     }));
     lines
 }

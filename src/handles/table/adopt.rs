@@ -36,6 +36,33 @@ pub(crate) fn is_adopted(rows: &Transaction<'_, Storage>, table: &str) -> Result
     Ok(!progress(table)?.values(rows)?.is_empty())
 }
 
+/// The version of a map that a table has copied. `None` if it has not adopted that map.
+pub(crate) fn adopted_version(snapshot: &Snapshot, table: &str, map: &str) -> Result<Option<VersionVector>> {
+    let mut copied = None::<VersionVector>;
+    for versions in progress(table)?.values(&snapshot.rows())? {
+        if let Some(vector) = versions.as_map().and_then(|versions| versions.get(map)?.as_bytes()) {
+            copied.get_or_insert_default().merge(&codec::decode(vector).unwrap_or_default());
+        }
+    }
+    Ok(copied)
+}
+
+/// Records that a table has the entries of a map up to a version.
+pub(crate) fn mark_adopted(
+    rows: &mut Transaction<'_, Storage>,
+    table: &str,
+    map: &str,
+    version: &VersionVector,
+) -> Result<()> {
+    let progress = progress(table)?;
+    let mut versions = rejoin_core::row::Fields::new();
+    for (path, vector) in progress.values(rows)?.iter().filter_map(Value::as_map).flatten() {
+        versions.insert(path.clone(), vector.clone());
+    }
+    versions.insert(map.to_owned(), Value::Bytes(codec::encode(version)));
+    Ok(progress.put(rows, versions)?)
+}
+
 impl<T, K> Table<T, K> {
     /// Copies the entries of a map into this table, which may have the same path. The map stays as it is, for older apps.
     ///
@@ -45,19 +72,12 @@ impl<T, K> Table<T, K> {
     /// Run it on one device. A copy counts as an edit, so a second device that copies at the same time can revive a removed record.
     pub async fn adopt<L, V>(&self, map: &Map<L, V>) -> Result<Adopted> {
         let (space, view, source) = (&self.0.space, self.0.view()?, map.0.in_batch(&self.0.space)?.object());
-        let (progress, name) = (progress(&self.0.path()?)?, map.0.path()?);
+        let (table, name) = (self.0.path()?, map.0.path()?);
         // Taken first, so that the snapshot has all entries that it covers.
         let version = space.replica().version_vector()?;
         let snapshot = space.snapshot()?;
-        let mut versions = rejoin_core::row::Fields::new();
-        let mut copied = VersionVector::new();
-        for (path, vector) in progress.values(&snapshot.rows())?.iter().filter_map(Value::as_map).flatten() {
-            if let (true, Value::Bytes(vector)) = (*path == name, vector) {
-                copied.merge(&codec::decode(vector).unwrap_or_default());
-            }
-            versions.insert(path.clone(), vector.clone());
-        }
-        let (mut skipped, mut has_news) = (Vec::new(), !versions.contains_key(&name));
+        let copied = adopted_version(&snapshot, &table, &name)?;
+        let (mut skipped, mut has_news, copied) = (Vec::new(), copied.is_none(), copied.unwrap_or_default());
         let pick = |row: &RowKey, entries: &[Entry]| {
             let entry = entries
                 .iter()
@@ -74,8 +94,7 @@ impl<T, K> Table<T, K> {
         };
         let copied = in_pages(space, snapshot, source, pick, copy).await?;
         if has_news {
-            versions.insert(name, Value::Bytes(codec::encode(&version)));
-            space.work(|batch| Ok(progress.put(batch.rows(), versions)?)).await?;
+            space.work(|batch| mark_adopted(batch.rows(), &table, &name, &version)).await?;
         }
         Ok(Adopted { copied, skipped })
     }

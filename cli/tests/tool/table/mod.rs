@@ -91,6 +91,24 @@ fn a_batch_writes_records_all_or_none() {
     );
 }
 
+/// Regression: a merge gives the map's entries new times, so the next `adopt` replaced the table's edits with them.
+#[test]
+fn adopting_after_a_merge_takes_only_the_waiting_entries() {
+    let home = Home::with_space("board");
+    for line in [
+        "new other",
+        r#"map put board/t old {"n":1}"#,
+        "table adopt board/t",
+        "table patch board/t old n=2",
+        r#"map put board/t new {"n":3}"#,
+        "merge board other",
+        "table adopt other/t",
+    ] {
+        home.ask(line);
+    }
+    assert_eq!(home.line("table ls other/t").fine(), "new\t{\"n\":3}\nold\t{\"n\":2}\n");
+}
+
 #[test]
 fn watch_feed_undo_merge_and_restore_handle_records() {
     let home = Home::with_space("board");
