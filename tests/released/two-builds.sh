@@ -15,6 +15,9 @@ serve() {
     until [ -s "$log" ]; do kill -0 $! && sleep 0.05 || exit 1; done
 }
 
+# Release 0.1.0 does not list the texts of a document.
+exported() { "$@" --json export "$space" | sed 's/"texts":\[[^]]*\],//g'; }
+
 meet() {
     local host=("$1" --data "$folder/host-$3" --within 60) guest=("$2" --data "$folder/guest-$3" --within 60)
     "${host[@]}" new open
@@ -27,7 +30,7 @@ meet() {
         "${guest[@]}" counter add $space/likes 3 --confirm 1
         "${host[@]}" counter add $space/likes 4 --confirm 1
         expect "$("${guest[@]}" counter get $space/likes)" 7
-        expect "$("${guest[@]}" export $space)" "$("${host[@]}" export $space)"
+        expect "$(exported "${guest[@]}")" "$(exported "${host[@]}")"
     done
 }
 
