@@ -125,9 +125,10 @@ fn import_accepts_the_export_of_every_kind() {
     home.piped("import whole -", all.to_string()).fine();
     assert_eq!(unsigned(home.ask("export whole")), unsigned(all.clone()));
     for space in ["board", "whole"] {
-        home.piped(&format!("import {space} -"), all.to_string()).noted("19 rows, 0 changed");
+        home.piped(&format!("import {space} -"), all.to_string()).noted("20 rows, 0 changed");
     }
-    for (path, object) in ('a'..).zip(all.as_array().expect("a list")) {
+    for object in all.as_array().expect("a list") {
+        let path = object["path"].as_str().expect("a path");
         let text = home.line(&format!("export board/{path}")).fine();
         home.piped(&format!("import board/{path} -"), &text).noted(", 0 changed");
         assert_eq!(home.piped(&format!("import single/{path} -"), &text).code, 0, "{object}");
