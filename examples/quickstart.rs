@@ -24,12 +24,13 @@ async fn main() -> Result<()> {
 
     let likes = board.counter("likes"); // typed handles: cheap, cloneable
     let tags = board.set::<String>("tags");
-    let tasks = board.map::<String, Task>("tasks");
+    let tasks = board.table::<Task>("tasks"); // records whose fields merge
 
     likes.add(1).await?; // .await = safe on this disk
     let task = Task { title: "Ship".into(), done: false };
-    let shared = tasks.put("t1".into(), task).confirmed(1, Duration::from_secs(2)).await; // = on another device as well
+    let shared = tasks.insert("t1", task).confirmed(1, Duration::from_secs(2)).await; // = on another device as well
     println!("{}", shared.map_or_else(|error| error.to_string(), |()| "another device has it".into()));
+    tasks.update("t1", |task| task.done = true).await?; // writes this field alone
     board
         .batch(|b| {
             b.add(&likes, 2);

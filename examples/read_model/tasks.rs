@@ -7,7 +7,7 @@ use rejoin::{Changed, Cursor, Error, Projection};
 use rusqlite::{Connection, OptionalExtension, Transaction, params};
 use serde::{Deserialize, Serialize};
 
-/// A value of the map `tasks`.
+/// A record of the shared table `tasks`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Task {
     pub(crate) owner: String,
