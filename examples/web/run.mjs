@@ -3,7 +3,7 @@
 // node.
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdir } from "node:fs/promises";
+import { mkdir, readFile } from "node:fs/promises";
 import { networkInterfaces } from "node:os";
 import { createInterface } from "node:readline";
 import { parseArgs, promisify } from "node:util";
@@ -32,11 +32,19 @@ async function run(rejoin, data, ...words) {
   return JSON.parse(stdout);
 }
 
+/** Creates an empty board in the table layout, as the page does. */
+async function create(rejoin, data) {
+  const notice = JSON.parse(await readFile(new URL("src/notice.json", import.meta.url), "utf8"));
+  await run(rejoin, data, "new", NAME);
+  await run(rejoin, data, "register", "put", `${NAME}/layout`, '"table"');
+  await run(rejoin, data, "list", "push", `${NAME}/cards`, JSON.stringify({ title: notice, notice }));
+}
+
 /** Starts the node, and waits until pages can dial it. */
 async function node(rejoin, data, port, host) {
   await mkdir(data, { recursive: true });
   const spaces = await run(rejoin, data, "spaces");
-  if (!spaces.some(({ name }) => name === NAME)) await run(rejoin, data, "new", NAME);
+  if (!spaces.some(({ name }) => name === NAME)) await create(rejoin, data);
   const listen = [`/ip4/${host}/tcp/${port}/ws`, `/ip4/${host}/udp/${port}/quic-v1`].flatMap((address) => ["--listen", address]);
   const local = host === "127.0.0.1" ? ["--no-mdns"] : [];
   const child = spawn(rejoin, ["--data", data, "serve", ...local, ...listen], { stdio: ["ignore", "pipe", "inherit"] });

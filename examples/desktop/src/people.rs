@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 
-use rejoin::core::crdt::ItemId;
 use rejoin::{Here, Presence, Result, Space, Value};
 
 /// How many colours there are for people.
@@ -26,7 +25,7 @@ pub enum Spot {
     #[default]
     Board,
     /// At a card.
-    Card(ItemId),
+    Card(String),
     /// In the note, at a cursor.
     Note(String),
 }
@@ -92,7 +91,7 @@ fn read(here: &Here<Value>) -> Other {
     let name: String = text("name").unwrap_or_default().trim().chars().take(NAME).collect();
     let color = said("color").and_then(Value::as_i64).unwrap_or_default().rem_euclid(i64::from(COLORS));
     let spot = match text("at").and_then(|at| at.split_once(':')) {
-        Some(("card", id)) => id.parse().map_or(Spot::Board, Spot::Card),
+        Some(("card", id)) => Spot::Card(id.to_owned()),
         Some(("note", cursor)) => Spot::Note(cursor.to_owned()),
         _ => Spot::Board,
     };

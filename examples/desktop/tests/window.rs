@@ -6,6 +6,7 @@ use common::Seat;
 use eframe::egui::{Key, Modifiers};
 use rejoin::{Grant, Node};
 use rejoin_desktop::Start;
+use rejoin_desktop::model::{Layout, Model};
 
 fn seat(name: &str) -> Seat {
     let listen = ["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
@@ -22,7 +23,7 @@ fn add(seat: &mut Seat, column: &str, title: &str) {
 /// The titles of a column, as they are in the space.
 fn column(seat: &mut Seat, column: &str) -> Vec<String> {
     let space = seat.window().board().expect("open").space().clone();
-    let content = rejoin_desktop::model::Model::new(&space).read().expect("read");
+    let content = Model::new(&space).read().expect("read");
     let cards = content.cards.iter().filter(|card| card.column.title() == column);
     cards.map(|card| card.title.clone()).collect()
 }
@@ -80,6 +81,40 @@ fn the_keyboard_moves_cards_and_undo_restores_them() {
 }
 
 #[test]
+fn an_older_board_is_converted_only_after_a_warning() {
+    let mut ada = seat("Ada");
+    let layout = |seat: &mut Seat| seat.window().board().expect("open").content().layout;
+    add(&mut ada, "To do", "Milk");
+    assert_eq!(layout(&mut ada), Layout::Table, "a new board");
+    ada.gone("Convert this board").expect("not offered");
+
+    let node = ada.window().node().expect("open").clone();
+    ada.run(node.create("older")).expect("a space");
+    ada.click("Boards of this device").expect("a button");
+    ada.click("older").expect("a button");
+    ada.gone("Milk").expect("switched");
+    add(&mut ada, "Doing", "Bread");
+    for (answer, expected) in [("Keep it as it is", Layout::List), ("Convert for all devices", Layout::Table)]
+    {
+        ada.click("Convert this board…").expect("a button");
+        ada.read("Older versions of this app will no longer see").expect("warned");
+        assert_eq!(ada.nameless(), Vec::<String>::new());
+        ada.click(answer).expect("a button");
+        ada.gone(answer).expect("closed");
+        ada.with("Bread", |_| {}).expect("a card");
+        assert_eq!(layout(&mut ada), expected);
+    }
+    ada.gone("Convert this board").expect("not offered again");
+    add(&mut ada, "Doing", "Salt");
+    for _ in 0..2 {
+        ada.focus("Bread").expect("a card");
+        ada.press(Modifiers::COMMAND, Key::Z);
+        assert_eq!(column(&mut ada, "Doing"), ["Bread"]);
+    }
+    ada.window().close().expect("closed");
+}
+
+#[test]
 fn two_people_write_one_note_and_each_keeps_the_caret() {
     let (mut ada, mut bo) = two();
     ada.write("Note", "Grüße 👩‍👩‍👧 e\u{301}. ").expect("a field");
@@ -119,7 +154,8 @@ fn offline_changes_sync_after_reconnecting() {
     ada.click("Offline").expect("a switch");
     bo.read("No other device is connected").expect("parted");
     add(&mut ada, "To do", "Written in a tunnel");
-    ada.read("Offline: 1 change waits").expect("told");
+    // Bo has no disk, so the two changes that created the board count too.
+    ada.read("Offline: 3 changes wait").expect("told");
     add(&mut bo, "To do", "Written at home");
     assert_eq!(column(&mut bo, "To do"), ["Written at home"]);
     ada.click("Offline").expect("a switch");

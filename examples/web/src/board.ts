@@ -1,75 +1,40 @@
-/** The shared data and every change that users can make. examples/README.md defines the layout for both programs. */
-import { type Board, counter, list, map, set } from "rejoin";
-import { text } from "rejoin/doc";
+/** Every change that users can make to the cards, in the layout that the board has. Each is one transaction. */
+import * as list from "./list.js";
+import { type Card, type Column, COLUMNS, type Shared } from "./schema.js";
+import * as table from "./table.js";
 
-export const COLUMNS = ["todo", "doing", "done"] as const;
-export type Column = (typeof COLUMNS)[number];
-export const TITLES: Readonly<Record<Column, string>> = { todo: "To do", doing: "Doing", done: "Done" };
+/** Maximum number of undo steps. */
+export const UNDOS = 200;
+/** Cards that a conversion copies in one transaction. */
+const COPIES = 200;
 
-export const schema = {
-  cards: list<{ title: string; column?: Column }>(),
-  column: map<Column>(),
-  tags: set<string>(),
-  likes: counter(),
-  note: text(),
-};
+/** A board of which nothing has arrived yet has the list layout too. */
+const layout = (board: Shared): typeof list | typeof table => (board.layout.value === undefined ? list : table);
 
-export type Shared = Board<typeof schema>;
+/** The objects that the cards are read from. */
+export const sources = (board: Shared) => [board.layout, board.records, board.cards, board.column] as const;
 
-export interface Card {
-  readonly id: string;
-  readonly title: string;
-  readonly column: Column;
-}
-
-/** Returns all cards in their shared order. Cards that other programs wrote are shown even if their format is unknown. */
+/** Returns all cards. Each column shows its cards in this order. */
 export function cards(board: Shared): readonly Card[] {
-  const columns = board.column.value;
-  return board.cards.value.map(({ id, value }) => {
-    const { title, column } = (value ?? {}) as { readonly title?: unknown; readonly column?: unknown };
-    const where = columns.get(id) ?? column;
-    return {
-      id,
-      title: typeof title === "string" ? title : "(a card of another program)",
-      column: COLUMNS.find((one) => one === where) ?? "todo",
-    };
-  });
+  return layout(board).cards(board);
 }
 
-/** Adds a card. Its initial column is stored in the card, so that a new card is one row and counts as one change. */
-export function add(board: Shared, title: string, column: Column): string {
-  return board.cards.push({ title, column }).value;
+/** Adds cards at the end of a column. */
+export function add(board: Shared, titles: readonly string[], column: Column): void {
+  board.$.batch(() => titles.forEach((title) => layout(board).add(board, title, column)));
 }
 
 export function rename(board: Shared, id: string, title: string): void {
-  // Keep the fields that other programs wrote.
-  const value = board.cards.value.find((card) => card.id === id)?.value;
-  board.cards.set(id, { ...value, title });
+  layout(board).rename(board, id, title);
 }
 
 export function remove(board: Shared, id: string): void {
-  board.$.batch(() => {
-    board.cards.delete(id);
-    board.column.delete(id);
-  });
+  board.$.batch(() => layout(board).remove(board, id));
 }
 
 /** Moves a card into a column: before another card, or to the end. */
 export function move(board: Shared, id: string, column: Column, before?: string): void {
-  const all = cards(board);
-  const here = all.findIndex((card) => card.id === id);
-  const others = all.filter((card) => card.id !== id);
-  const next = others.findIndex((card) => card.id === before);
-  const last = others.map((card) => card.column).lastIndexOf(column);
-  // A card that moves into an empty column keeps its list position.
-  const to = next >= 0 ? next : last >= 0 ? last + 1 : here;
-  // Change the list position only if the card passes a card of the target column.
-  const passed = others.slice(Math.min(here, to), Math.max(here, to));
-  board.$.batch(() => {
-    // For a removed card, `move` throws.
-    if (here < 0 || passed.some((card) => card.column === column)) board.cards.move(id, Math.max(to, 0));
-    if (all[here]?.column !== column) board.column.set(id, column);
-  });
+  board.$.batch(() => layout(board).move(board, id, column, before));
 }
 
 /** Moves a card one step up, down or into the next column. In another column it keeps its height if possible. */
@@ -84,4 +49,30 @@ export function step(board: Shared, id: string, [across, down]: readonly [number
   if (at < 0 || (across === 0 && at > there.length)) return false;
   move(board, id, column, there[at]?.id);
   return true;
+}
+
+/** Whether to offer `convert`. A board without cards may be a table that has not arrived yet. */
+export const isConvertible = (board: Shared): boolean => layout(board) === list && board.cards.value.length > 0;
+
+/**
+ * Changes the board to the table layout, on all devices. Older versions then miss new cards, renames and moves.
+ *
+ * It clears the undo history: undoing it would hide the cards that other devices have added since.
+ */
+export async function convert(board: Shared): Promise<void> {
+  await board.$.keepUndo(0);
+  try {
+    if (layout(board) === table) return;
+    const all = list.cards(board);
+    for (let first = 0; first < all.length; first += COPIES) {
+      board.$.batch(() => all.slice(first, first + COPIES).forEach((card, at) => table.copy(board, card, first + at)));
+    }
+    // The layout changes last, so an interrupted conversion is offered again.
+    await board.$.batch(() => {
+      board.layout.set("table");
+      list.addNotice(board);
+    });
+  } finally {
+    await board.$.keepUndo(UNDOS);
+  }
 }

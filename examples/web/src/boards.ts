@@ -2,14 +2,12 @@
 import type { Db } from "rejoin";
 
 import { button, el, say, the } from "../../page/dom.js";
-import { schema, type Shared } from "./board.js";
+import { convert, UNDOS } from "./board.js";
 import { failed, notice } from "./notices.js";
+import { schema, type Shared } from "./schema.js";
 import { recall, remember } from "./settings.js";
 import { ticketIn } from "./share.js";
 import { rememberJoin, wait } from "./status.js";
-
-/** Maximum number of undo steps. */
-const UNDOS = 200;
 
 export class Boards {
   readonly #db: Db;
@@ -60,7 +58,9 @@ export class Boards {
   }
 
   async #create(name: string): Promise<void> {
-    await this.#open(await this.#db.create(schema, name === "" ? {} : { name }));
+    const board = await this.#db.create(schema, name === "" ? {} : { name });
+    await convert(board);
+    await this.#open(board);
   }
 
   /** Joins with a ticket, or with a link that contains one. */

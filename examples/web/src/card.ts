@@ -1,6 +1,6 @@
 /** One card: its editable title, the users at it, and its drag handle. */
 import { el, flash, say, svg } from "../../page/dom.js";
-import type { Card } from "./board.js";
+import type { Card } from "./schema.js";
 import { avatar, type Person } from "./people.js";
 
 /** The actions of a card. */

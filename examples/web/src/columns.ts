@@ -1,11 +1,12 @@
 /** The three columns. Cards keep their elements when they move, so editing and dragging are not interrupted. */
 import { button, flash, framed, mayMove, say, the } from "../../page/dom.js";
-import { add, type Card, cards, type Column, COLUMNS, move, remove, rename, type Shared, step, TITLES } from "./board.js";
+import { add, cards, move, remove, rename, sources, step } from "./board.js";
 import { type Acts, CardView } from "./card.js";
 import { Drag } from "./drag.js";
 import { onPastedLines } from "./paste.js";
 import { onOthers, others, type People } from "./people.js";
 import { attempt, toast } from "./notices.js";
+import { type Card, type Column, COLUMNS, type Shared, TITLES } from "./schema.js";
 
 export class Columns {
   readonly #people: People;
@@ -26,7 +27,7 @@ export class Columns {
       });
       onPastedLines(form.querySelector("input") as HTMLInputElement, (titles) => {
         const board = this.#board;
-        return attempt(() => board?.$.batch(() => titles.forEach((title) => add(board, title, column))));
+        return attempt(() => board && add(board, titles, column));
       });
     }
     const place = the("columns", HTMLElement);
@@ -38,7 +39,7 @@ export class Columns {
   begin(board: Shared): () => void {
     this.#board = board;
     this.#render = framed(() => this.#board === board && this.#show(board));
-    const stops = [board.cards.subscribe(this.#render), board.column.subscribe(this.#render), onOthers(board, this.#render)];
+    const stops = [...sources(board).map((source) => source.subscribe(this.#render)), onOthers(board, this.#render)];
     this.#show(board);
     return () => {
       this.#board = undefined;
@@ -57,7 +58,7 @@ export class Columns {
     const input = form.querySelector("input") as HTMLInputElement;
     const [board, title] = [this.#board, input.value.replace(/\s+/g, " ").trim()];
     if (board === undefined || title === "") return;
-    if (attempt(() => add(board, title, column))) input.value = "";
+    if (attempt(() => add(board, [title], column))) input.value = "";
     input.focus();
   }
 
@@ -78,7 +79,7 @@ export class Columns {
     rename: (id, title) => void attempt(() => this.#board && rename(this.#board, id, title)),
     rescue: (title) => {
       const board = this.#board;
-      if (board === undefined || !attempt(() => add(board, title, "todo"))) return;
+      if (board === undefined || !attempt(() => add(board, [title], "todo"))) return;
       toast("Another person removed the card while you were writing: your text is now a new card");
     },
     step: (view, by) => {
@@ -128,7 +129,7 @@ export class Columns {
 
   /** Renders the board. Presence changes far more often than cards do, so cards are rearranged only if they changed. */
   #show(board: Shared): void {
-    const shown = [board.cards.value, board.column.value];
+    const shown = sources(board).map((source) => source.value);
     if (shown.some((value, at) => value !== this.#shown[at])) this.#arrange(cards(board));
     this.#shown = shown;
     const here = others(board);

@@ -4,7 +4,7 @@
  * A slot shows where the card would land. The card itself moves when it is dropped.
  */
 import { el } from "../../page/dom.js";
-import type { Column } from "./board.js";
+import type { Column } from "./schema.js";
 
 /** Where a card lands: before another one, or at the end of a column. */
 export interface Place {

@@ -3,9 +3,10 @@ import { type Db, open, type OpenOptions } from "rejoin";
 import { loadDocuments } from "rejoin/doc";
 
 import { the } from "../../page/dom.js";
-import type { Shared } from "./board.js";
+import type { Shared } from "./schema.js";
 import { Boards } from "./boards.js";
 import { Columns } from "./columns.js";
+import { Conversion } from "./convert.js";
 import { install, renew } from "./install.js";
 import { Note } from "./note.js";
 import { attempt, failed, insecure, notice, toast, watch } from "./notices.js";
@@ -39,7 +40,7 @@ async function show(db: Db): Promise<void> {
   }
   if (!db.isDurable) notice("volatile", "Nothing is kept: what no other device has is gone when this page is closed.", { isBad: true });
   const people = new People(db.id);
-  const parts = [new Columns(people), new Note(people), new Tags(), people, new State(db), new Share(db)];
+  const parts = [new Columns(people), new Note(people), new Tags(), new Conversion(), people, new State(db), new Share(db)];
   let shown: { readonly board: Shared; readonly stops: (() => void)[] } | undefined;
   const boards = new Boards(db, (board) => {
     for (const stop of shown?.stops ?? []) stop();

@@ -2,7 +2,7 @@
 import { bindTextarea } from "rejoin/textarea";
 
 import { el, framed, say, the } from "../../page/dom.js";
-import type { Shared } from "./board.js";
+import type { Shared } from "./schema.js";
 import { onOthers, others, type People, type Person } from "./people.js";
 
 export class Note {

@@ -1,6 +1,6 @@
 /** Presence: each user's name, colour and location on the board. None of it is stored with the board. */
 import { button, el, framed, say, the } from "../../page/dom.js";
-import type { Shared } from "./board.js";
+import type { Shared } from "./schema.js";
 import { onSetting, recall, remember } from "./settings.js";
 
 const COLORS = 8;

@@ -3,7 +3,7 @@ import { generate } from "lean-qr";
 import type { Db } from "rejoin";
 
 import { say, the } from "../../page/dom.js";
-import type { Shared } from "./board.js";
+import type { Shared } from "./schema.js";
 import { failed, toast } from "./notices.js";
 
 /** The quiet zone around the QR code, in modules. With less, phones cannot find the code. */

@@ -2,7 +2,7 @@
 import type { Db, Dialled, Peer, Status } from "rejoin";
 
 import { framed, say, the } from "../../page/dom.js";
-import type { Shared } from "./board.js";
+import type { Shared } from "./schema.js";
 import { onOthers, others } from "./people.js";
 import { recall, remember } from "./settings.js";
 

@@ -1,6 +1,6 @@
 /** The board's tags and its likes. */
 import { button, el, flash, framed, say, the } from "../../page/dom.js";
-import type { Shared } from "./board.js";
+import type { Shared } from "./schema.js";
 import { attempt } from "./notices.js";
 import { onPastedLines } from "./paste.js";
 

@@ -6,7 +6,8 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
-import { promisify } from "node:util";
+import { setTimeout } from "node:timers/promises";
+import { isDeepStrictEqual, promisify } from "node:util";
 
 import { program } from "./hub.mjs";
 import { launch, profile } from "./harness.mjs";
@@ -112,13 +113,16 @@ export const shown = (page) =>
     };
   });
 
-/** Reads the board from the node, in the layout that examples/README.md defines. */
+/** Reads a new board from the node, in the layout that examples/README.md defines. */
 export async function held(served) {
   const objects = await served.run("export", "board");
   const at = (path, other) => objects.find((one) => one.path === path)?.value ?? other;
-  const columns = at("column", {});
-  const list = (await served.run("list", "ls", "board/cards")).map(({ id, value }) => [value.title, columns[id] ?? value.column ?? "todo"]);
-  const column = (name) => list.filter(([, where]) => where === name).map(([title]) => title);
+  // A page writes to the list until the board has arrived.
+  const early = (await served.run("list", "ls", "board/cards")).filter(({ value }) => value.notice === undefined);
+  const cards = new Map(early.map(({ id, value }) => [id, { ...value, column: at("column", {})[id] ?? value.column, rank: 0 }]));
+  for (const { key, record } of at("records", [])) cards.set(key, { ...cards.get(key), ...record });
+  const ranked = [...cards.values()].sort((a, b) => a.rank - b.rank);
+  const column = (name) => ranked.filter((card) => card.column === name).map(({ title }) => title);
   return {
     cards: { todo: column("todo"), doing: column("doing"), done: column("done") },
     tags: at("tags", []).toSorted((a, b) => a.localeCompare(b)),
@@ -129,12 +133,38 @@ export async function held(served) {
 
 /** Waits until the pages show what the node holds, and returns that. */
 export async function equal(served, ...pages) {
-  for (const end = Date.now() + 30_000; ; await new Promise((resolve) => setTimeout(resolve, 50))) {
+  for (const end = Date.now() + 30_000; ; await setTimeout(50)) {
     const all = await Promise.all([held(served), ...pages.map(shown)]);
     const [first, ...others] = all.map((one) => JSON.stringify(one));
     if (others.every((one) => one === first)) return all[0];
     if (Date.now() > end) assert.deepEqual(all.slice(1), pages.map(() => all[0]));
   }
+}
+
+/** Waits until each page shows these titles in its columns. */
+export async function shows(pages, cards) {
+  const all = () => Promise.all(pages.map(async (page) => (await shown(page)).cards));
+  const expected = pages.map(() => ({ todo: [], doing: [], done: [], ...cards }));
+  for (const end = Date.now() + 30_000; Date.now() < end && !isDeepStrictEqual(await all(), expected); ) await setTimeout(50);
+  assert.deepEqual(await all(), expected);
+}
+
+/** Creates the board `older` on the node as release 0.1.0 does. Returns its ticket, and the ids of its cards. */
+export async function older(served, ...titles) {
+  const { ticket } = await served.run("new", "older");
+  for (const title of titles) await served.run("list", "push", "older/cards", JSON.stringify({ title, column: "todo" }));
+  return { ticket, ids: (await served.run("list", "ls", "older/cards")).map(({ id }) => id) };
+}
+
+/** Presses a key on the grip of a card. */
+export async function nudge(page, title, key) {
+  await (await grip(page, title)).focus();
+  await page.keyboard.press(key);
+}
+
+export async function rename(page, title, to) {
+  await click(page, `${title}: rename`);
+  await page.keyboard.type(`${to}\n`);
 }
 
 export const says = (page, start) =>

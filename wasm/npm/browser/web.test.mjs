@@ -2,17 +2,17 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Served, add, card, click, equal, grip, middle, person, says, shown, text } from "./board.mjs";
+import { Served, add, card, click, equal, grip, middle, nudge, older, person, rename, says, shown, shows, text } from "./board.mjs";
 
 test("two browsers and a native node converge on one board, also after offline writes", async (t) => {
   const served = await Served.start(t);
   const pages = [await person(t, served.address), await person(t, served.address)];
   const [ada, bo] = pages;
   assert.equal(ada.url(), served.url, "the ticket does not stay in the address");
+  await says(ada, "Everything on 3 devices");
   await add(ada, "todo", "Order seeds");
   await add(ada, "todo", "Sharpen the tools");
   await card(bo, "Sharpen the tools");
-  await says(ada, "Everything on 3 devices");
   // Moving a card does not interrupt the user who edits it.
   await click(bo, "Sharpen the tools: rename");
   await bo.keyboard.type("Sharpen ");
@@ -38,7 +38,9 @@ test("two browsers and a native node converge on one board, also after offline w
   await bo.type("#note", "Cake. ");
   await bo.type("#new-tag", "summer\n");
   for (const page of pages) await page.click("#like");
-  await served.run("list", "push", "board/cards", '{"title":"From the node"}');
+  await served.run("table", "insert", "board/records", "n1", "title=From the node", "column=todo", "rank=100");
+  const { key } = (await served.run("table", "ls", "board/records")).find(({ record }) => record.title === "Order seeds");
+  await served.run("table", "patch", "board/records", key, "due=7");
   assert.match(await text(ada, "#state"), /^Offline, as you chose: \d+ changes only on this device$/);
   assert.notDeepEqual(await shown(ada), await shown(bo));
   for (const page of pages) await page.click("#offline");
@@ -49,7 +51,82 @@ test("two browsers and a native node converge on one board, also after offline w
     likes: 2,
   });
   assert.deepEqual(note.match(/\w+/g).toSorted(), ["Cake", "Gloves"]);
+  assert.equal((await served.run("table", "get", "board/records", key)).record.due, 7, "a field of another program stays");
   await says(bo, "Everything on 3 devices");
+});
+
+const isOffered = (page) => page.$eval("#convert", (button) => button.checkVisibility());
+
+async function convert(page, answer = "Convert for all devices") {
+  await click(page, "Convert this board…");
+  assert.match(await text(page, "dialog[open]"), /Older versions of this app will no longer see/);
+  await click(page, answer);
+}
+
+test("an older board keeps its list until a user converts it, and two users may do that at once", async (t) => {
+  const served = await Served.start(t);
+  const { ticket, ids } = await older(served, "Milk", "Bread", "Salt", "Tea");
+  const pages = [await person(t, `${served.url}#t=${ticket}`), await person(t, `${served.url}#t=${ticket}`)];
+  const [ada, bo] = pages;
+  const listed = async () => (await served.run("list", "ls", "older/cards")).map(({ value }) => value.title);
+  await card(ada, "Tea");
+  await convert(ada, "Keep it as it is");
+  await add(ada, "todo", "Rice");
+  await nudge(bo, "Rice", "ArrowRight");
+  await shows(pages, { todo: ["Milk", "Bread", "Salt", "Tea"], doing: ["Rice"] });
+  assert.deepEqual(await listed(), ["Milk", "Bread", "Salt", "Tea", "Rice"]);
+
+  for (const page of pages) await page.click("#offline");
+  await convert(ada);
+  await ada.waitForFunction("toast.textContent === 'The board is converted'");
+  await ada.click("#undo");
+  assert.equal(await text(ada, "#toast"), "There is nothing of yours to take back");
+  await rename(ada, "Milk", "Oat milk");
+  await nudge(ada, "Salt", "Enter");
+  await click(ada, "Remove");
+  await nudge(ada, "Bread", "ArrowRight");
+  await shows([ada], { todo: ["Oat milk", "Tea"], doing: ["Rice", "Bread"] });
+  await convert(bo);
+  await bo.waitForFunction("toast.textContent === 'The board is converted'");
+  // The node still writes as the release does.
+  await served.run("map", "put", "older/column", ids[0], '"done"');
+  await served.run("list", "set", "older/cards", ids[1], '{"title":"Rye bread","column":"todo"}');
+  await served.run("list", "rm", "older/cards", ids[3]);
+  await served.run("list", "push", "older/cards", '{"title":"Late"}');
+  for (const page of pages) await page.click("#offline");
+  await shows(pages, { todo: ["Late"], doing: ["Rice", "Rye bread"], done: ["Oat milk"] });
+  assert.match((await listed())[0], /^Update this app/);
+  assert.deepEqual(await Promise.all(pages.map(isOffered)), [false, false]);
+  // Both cards without a rank have rank 0, so a card between them needs new numbers.
+  await served.run("list", "push", "older/cards", '{"title":"Later"}');
+  await add(bo, "todo", "New");
+  await shows(pages, { todo: ["Late", "Later", "New"], doing: ["Rice", "Rye bread"], done: ["Oat milk"] });
+  await nudge(bo, "New", "ArrowUp");
+  await shows(pages, { todo: ["Late", "New", "Later"], doing: ["Rice", "Rye bread"], done: ["Oat milk"] });
+  await bo.click("#undo");
+  await shows(pages, { todo: ["Late", "Later", "New"], doing: ["Rice", "Rye bread"], done: ["Oat milk"] });
+});
+
+test("a card that is written before the board has arrived shows in the table layout", async (t) => {
+  const served = await Served.start(t);
+  const ada = await person(t, served.address);
+  await says(ada, "Everything on 2 devices");
+  await add(ada, "todo", "Order seeds");
+  const bo = await person(t, served.url);
+  await bo.type("#new-name", "Mine\n");
+  await bo.waitForSelector("#board:not([hidden])");
+  await add(bo, "todo", "On a new board");
+  assert.equal(await isOffered(bo), false);
+  await bo.click("#offline");
+  await bo.goto(served.address);
+  await bo.waitForFunction("document.getElementById('name').textContent === 'board'");
+  assert.equal(await isOffered(bo), false);
+  await add(bo, "doing", "Written early");
+  await bo.click("#offline");
+  await shows([ada, bo], { todo: ["Order seeds"], doing: ["Written early"] });
+  assert.equal(await isOffered(bo), false);
+  const listed = (await served.run("list", "ls", "board/cards")).map(({ value }) => value.title.slice(0, 15));
+  assert.deepEqual(listed.toSorted(), ["Update this app", "Written early"], "what the release shows");
 });
 
 test("a joining user sees the progress, also while no peer answers", async (t) => {

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 
-import { Served, add, card, equal, grip, person } from "../browser/board.mjs";
+import { Served, add, card, equal, grip, nudge, older, person, rename, shows } from "../browser/board.mjs";
 
 const TOP = new URL("../../../", import.meta.url).pathname;
 
@@ -76,4 +76,23 @@ test("two browsers and a window write in the same cards and the same note, and e
   assert.deepEqual(cards, { todo: ["From the window"], doing: [], done: ["Order seeds and soil"] });
   assert.deepEqual([...note].toSorted().join(""), [..."Gloves. Cake. Coffee."].toSorted().join(""), note);
   assert.ok((await hand.tell(`read ${note.trim()}`)).endsWith(note), "the window shows the same text");
+});
+
+test("a window converts an older board, and a page goes on with the same cards", async (t) => {
+  const served = await Served.start(t);
+  const { ticket } = await older(served, "Milk", "Bread", "Salt");
+  const [hand, page] = await Promise.all([Hand.start(t, "Cleo"), person(t, `${served.url}#t=${ticket}`)]);
+  await hand.tell(`join ${ticket}`);
+  await hand.tell("read Salt");
+  await page.waitForSelector("#convert", { visible: true });
+  await hand.tell("click Convert this board…");
+  await hand.tell("click Convert for all devices");
+  await page.waitForSelector("#convert", { hidden: true });
+  await rename(page, "Milk", "Oat milk");
+  await nudge(page, "Salt", "ArrowUp");
+  await add(page, "done", "Tea");
+  await hand.tell("read Tea");
+  await hand.tell("click What to do with Salt");
+  await hand.tell("click Move up");
+  await shows([page], { todo: ["Salt", "Oat milk", "Bread"], done: ["Tea"] });
 });

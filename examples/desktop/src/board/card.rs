@@ -8,7 +8,6 @@ use eframe::egui::{
     Order, Painter, Rect, Response, RichText, Sense, Stroke, StrokeKind, TextEdit, Ui, UiBuilder, Vec2,
     WidgetInfo, WidgetText, WidgetType, pos2, vec2,
 };
-use rejoin::core::crdt::ItemId;
 
 use super::Board;
 use super::columns::{Act, Lifted};
@@ -30,11 +29,11 @@ const STEPS: [(Key, isize, isize, &str); 4] = [
 
 impl Board {
     /// A card keeps its widget id when it moves, so it keeps the keyboard focus.
-    pub(super) fn card_id(&self, card: ItemId) -> Id {
+    pub(super) fn card_id(&self, card: &str) -> Id {
         self.id.with(card)
     }
 
-    pub(super) fn draft_id(&self, card: ItemId) -> Id {
+    pub(super) fn draft_id(&self, card: &str) -> Id {
         self.id.with((card, "draft"))
     }
 
@@ -53,10 +52,10 @@ impl Board {
         );
         let size = vec2(width, (text.size().y + 2.0 * PADDING.y).max(38.0));
         let (rect, _) = ui.allocate_exact_size(size, Sense::hover());
-        let response = ui.interact(rect, self.card_id(card.id), Sense::click_and_drag());
+        let response = ui.interact(rect, self.card_id(&card.id), Sense::click_and_drag());
         response.widget_info(|| WidgetInfo::labeled(WidgetType::Button, true, &card.title));
         self.focus_if_wanted(&response);
-        response.dnd_set_drag_payload(Lifted { board: self.id, card: card.id });
+        response.dnd_set_drag_payload(Lifted { board: self.id, card: card.id.clone() });
         if response.dragged() {
             self.show_lifted(ui, &response, &text, colors);
         } else {
@@ -65,11 +64,11 @@ impl Board {
         self.show_menu(ui, card, rect, acts);
         self.show_who(ui, card, &response);
         if response.has_focus() {
-            self.spot = Spot::Card(card.id);
+            self.spot = Spot::Card(card.id.clone());
             self.take_keys(ui, card, acts);
         }
         if response.clicked() {
-            acts.push(Act::Edit(card.id));
+            acts.push(Act::Edit(card.id.clone()));
         }
         rect
     }
@@ -93,15 +92,15 @@ impl Board {
     fn take_keys(&self, ui: &Ui, card: &Card, acts: &mut Vec<Act>) {
         for (key, across, down, _) in STEPS {
             if ui.input_mut(|input| input.consume_shortcut(&KeyboardShortcut::new(Modifiers::ALT, key))) {
-                let place = self.content.step(card.id, across, down);
-                acts.extend(place.map(|place| Act::Place(card.id, place)));
+                let place = self.content.step(&card.id, across, down);
+                acts.extend(place.map(|place| Act::Place(card.id.clone(), place)));
             }
         }
         let pressed = |key| ui.input_mut(|input| input.consume_key(Modifiers::NONE, key));
         if pressed(Key::Delete) || pressed(Key::Backspace) {
-            acts.push(Act::Remove(card.id));
+            acts.push(Act::Remove(card.id.clone()));
         } else if pressed(Key::F2) {
-            acts.push(Act::Edit(card.id));
+            acts.push(Act::Edit(card.id.clone()));
         }
     }
 
@@ -111,50 +110,51 @@ impl Board {
             pos2(rect.right() - MENU / 2.0 - 2.0, rect.top() + 19.0),
             Vec2::splat(28.0),
         );
-        let mut ui = ui.new_child(UiBuilder::new().id_salt((card.id, "menu")).max_rect(place));
+        let mut ui = ui.new_child(UiBuilder::new().id_salt((&card.id, "menu")).max_rect(place));
         // An ellipsis would sit on the baseline, not in the middle.
         let dots = RichText::new("•••").size(7.5).color(Colors::of(&ui).soft);
         let (button, _) =
             MenuButton::from_button(quiet(dots).min_size(Vec2::splat(28.0))).ui(&mut ui, |ui| {
                 if ui.button("Rename").clicked() {
-                    acts.push(Act::Edit(card.id));
+                    acts.push(Act::Edit(card.id.clone()));
                 }
                 for (_, across, down, words) in STEPS {
-                    let place = self.content.step(card.id, across, down);
+                    let place = self.content.step(&card.id, across, down);
                     if ui.add_enabled(place.is_some(), Button::new(words)).clicked() {
-                        acts.extend(place.map(|place| Act::Place(card.id, place)));
+                        acts.extend(place.map(|place| Act::Place(card.id.clone(), place)));
                     }
                 }
                 if ui.button("Remove").clicked() {
-                    acts.push(Act::Remove(card.id));
+                    acts.push(Act::Remove(card.id.clone()));
                 }
             });
         name(&button, &format!("What to do with {}", card.title));
     }
 
-    fn at(&self, card: ItemId) -> impl Iterator<Item = &Person> {
-        let others = self.others.iter().filter(move |other| other.spot == Spot::Card(card));
+    fn at(&self, card: &str) -> impl Iterator<Item = &Person> {
+        let others =
+            self.others.iter().filter(move |other| matches!(&other.spot, Spot::Card(at) if at == card));
         others.map(|other| &other.person)
     }
 
     /// Draws the names of the users at a card, on its upper edge.
     fn show_who(&self, ui: &Ui, card: &Card, response: &Response) {
         let colors = Colors::of(ui);
-        let Some(first) = self.at(card.id).next() else { return };
+        let Some(first) = self.at(&card.id).next() else { return };
         let line = Stroke::new(2.0, colors.person(first.color));
         ui.painter().rect_stroke(response.rect, CARD, line, StrokeKind::Inside);
         let mut at = response.rect.right_top() + vec2(-10.0, 1.0);
-        for person in self.at(card.id) {
+        for person in self.at(&card.id) {
             at.x = flag(ui.painter(), colors, person, at, Align2::RIGHT_CENTER).left() - 3.0;
         }
-        let names: Vec<&str> = self.at(card.id).map(|person| person.name.as_str()).collect();
+        let names: Vec<&str> = self.at(&card.id).map(|person| person.name.as_str()).collect();
         let words = format!("Here: {}", names.join(", "));
         ui.ctx().accesskit_node_builder(response.id, |node| node.set_description(words));
     }
 
     fn show_draft(&mut self, ui: &mut Ui, card: &Card, acts: &mut Vec<Act>) -> Rect {
-        self.spot = Spot::Card(card.id);
-        let id = self.draft_id(card.id);
+        self.spot = Spot::Card(card.id.clone());
+        let id = self.draft_id(&card.id);
         // Consume these keys first: a multiline field would treat them as input.
         let is_here = ui.memory(|memory| memory.has_focus(id));
         let key = |key| is_here && ui.input_mut(|input| input.consume_key(Modifiers::NONE, key));
@@ -170,12 +170,12 @@ impl Board {
         name(&shown.inner, &format!("Title of {}", card.title));
         self.focus_if_wanted(&shown.inner);
         if is_done || is_dropped || shown.inner.lost_focus() {
-            let (id, title) = self.draft.take().unwrap_or((card.id, String::new()));
+            let (_, title) = self.draft.take().unwrap_or_default();
             if !is_dropped && !title.trim().is_empty() && title != card.title {
-                acts.push(Act::Rename(id, title));
+                acts.push(Act::Rename(card.id.clone(), title));
             }
             if is_done || is_dropped {
-                self.wanted = Some(self.card_id(id));
+                self.wanted = Some(self.card_id(&card.id));
             }
         }
         shown.response.rect

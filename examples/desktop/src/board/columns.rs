@@ -1,7 +1,6 @@
 //! Draws the columns with their cards, and handles drops.
 
 use eframe::egui::{DragAndDrop, Id, Key, Rect, RichText, TextEdit, Ui};
-use rejoin::core::crdt::ItemId;
 
 use super::Board;
 use crate::model::{Column, Place};
@@ -13,16 +12,16 @@ const BESIDE: f32 = 480.0;
 
 /// A user's action on a card. Actions run after all cards are drawn.
 pub(super) enum Act {
-    Edit(ItemId),
-    Rename(ItemId, String),
-    Remove(ItemId),
-    Place(ItemId, Place),
+    Edit(String),
+    Rename(String, String),
+    Remove(String),
+    Place(String, Place),
 }
 
 /// A dragged card. It can be dropped only on its own board.
 pub(super) struct Lifted {
     pub(super) board: Id,
-    pub(super) card: ItemId,
+    pub(super) card: String,
 }
 
 impl Board {
@@ -58,7 +57,7 @@ impl Board {
             });
             for card in content.of(column) {
                 let rect = self.show_card(ui, card, acts);
-                places.push((card.id, rect));
+                places.push((&card.id, rect));
             }
             self.show_new_card(ui, index, column);
         });
@@ -66,14 +65,15 @@ impl Board {
         else {
             return;
         };
-        places.retain(|(id, _)| *id != lifted.card);
+        places.retain(|(id, _)| **id != lifted.card);
         let pointer = ui.input(|input| input.pointer.hover_pos()).unwrap_or_default();
         let next = places.iter().position(|(_, rect)| pointer.y < rect.center().y);
         let top = tray.response.rect.top() + 44.0;
         show_gap(ui, tray.response.rect, gap(&places, next, top), colors);
         if ui.input(|input| input.pointer.any_released()) {
             DragAndDrop::clear_payload(ui.ctx());
-            acts.push(Act::Place(lifted.card, Place { column, before: next.map(|next| places[next].0) }));
+            let before = next.map(|next| places[next].0.clone());
+            acts.push(Act::Place(lifted.card.clone(), Place { column, before }));
         }
     }
 
@@ -103,37 +103,37 @@ impl Board {
         match act {
             Act::Edit(id) => {
                 let card = self.content.cards.iter().find(|card| card.id == id);
+                self.wanted = Some(self.draft_id(&id));
                 self.draft = card.map(|card| (id, card.title.clone()));
-                self.wanted = Some(self.draft_id(id));
             }
             Act::Rename(id, title) => {
-                let commit = self.model.rename(id, title.trim());
+                let commit = self.model.rename(&id, title.trim());
                 self.keep(commit);
             }
             Act::Remove(id) => {
-                self.pass_focus(id);
-                let commit = self.model.remove(id);
+                self.pass_focus(&id);
+                let commit = self.model.remove(&id);
                 self.keep(commit);
             }
             Act::Place(id, place) => {
-                let commit = self.model.place(id, place);
+                let commit = self.model.place(&id, &place);
                 self.keep(commit);
             }
         }
     }
 
     /// Moves the focus from a removed card to the next card of its column, or to the previous one.
-    fn pass_focus(&mut self, id: ItemId) {
+    fn pass_focus(&mut self, id: &str) {
         let Some(card) = self.content.cards.iter().find(|card| card.id == id) else { return };
-        let ids: Vec<ItemId> = self.content.of(card.column).map(|card| card.id).collect();
+        let ids: Vec<&str> = self.content.of(card.column).map(|card| card.id.as_str()).collect();
         let at = ids.iter().position(|other| *other == id).unwrap_or_default();
         let next = ids.get(at + 1).or_else(|| ids.get(at.checked_sub(1)?));
-        self.wanted = next.map(|next| self.card_id(*next));
+        self.wanted = next.map(|next| self.card_id(next));
     }
 }
 
 /// Returns the height of the gap in which a dragged card would land.
-fn gap(places: &[(ItemId, Rect)], next: Option<usize>, top: f32) -> f32 {
+fn gap(places: &[(&String, Rect)], next: Option<usize>, top: f32) -> f32 {
     match next {
         Some(next) => places[next].1.top() - GAP / 2.0,
         None => places.last().map_or(top, |(_, rect)| rect.bottom() + GAP / 2.0),

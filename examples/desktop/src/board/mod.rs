@@ -12,7 +12,6 @@ mod strip;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use eframe::egui::{Align, Id, Key, KeyboardShortcut, Layout, Modifiers, ScrollArea, Ui, UiBuilder, vec2};
-use rejoin::core::crdt::ItemId;
 use rejoin::{Commit, Result, Space};
 use tokio::runtime::Handle;
 
@@ -51,7 +50,7 @@ pub struct Board {
     others: Vec<Other>,
     spot: Spot,
     /// The card whose title is being edited, and the text so far.
-    draft: Option<(ItemId, String)>,
+    draft: Option<(String, String)>,
     /// The widget to focus once it is drawn. Focusing a missing widget would crash the accessibility layer.
     wanted: Option<Id>,
     new_cards: [String; 3],
@@ -93,6 +92,11 @@ impl Board {
     /// The space that it shows.
     pub fn space(&self) -> &Space {
         &self.space
+    }
+
+    /// The cards, tags and likes that it shows.
+    pub fn content(&self) -> &Content {
+        &self.content
     }
 
     /// The other users who are present.

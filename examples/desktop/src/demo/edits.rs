@@ -69,11 +69,11 @@ impl Editor {
         }
         let card = self.one(&cards).id;
         match act {
-            0 => model.remove(card).detach(),
-            1 => model.rename(card, title).detach(),
+            0 => model.remove(&card).detach(),
+            1 => model.rename(&card, title).detach(),
             _ => {
                 let before = Some(self.one(&cards)).filter(|next| next.column == column && next.id != card);
-                model.place(card, Place { column, before: before.map(|next| next.id) }).detach()
+                model.place(&card, &Place { column, before: before.map(|next| next.id) }).detach()
             }
         }
     }

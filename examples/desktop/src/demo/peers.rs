@@ -12,6 +12,7 @@ use tokio::task::JoinSet;
 
 use super::edits::Editor;
 use crate::graph::Link;
+use crate::model::Model;
 
 /// The one-way delay of a slow link.
 const DELAY: Duration = Duration::from_millis(400);
@@ -63,6 +64,8 @@ impl Peers {
     pub async fn open(count: usize, changed: impl Fn() + Send + Sync + 'static) -> Result<Self> {
         let network = Arc::new(network(count).await?);
         let spaces = network.create("board").await?;
+        Model::new(&spaces[0]).convert().await?;
+        network.settle(&spaces).await?;
         let mut peers = Self {
             runtime: Handle::current(),
             network,

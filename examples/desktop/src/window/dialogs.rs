@@ -1,4 +1,4 @@
-//! The dialogs: share, join, boards and user settings.
+//! The dialogs: share, join, boards, conversion and user settings.
 
 use eframe::egui::{
     Button, Color32, Context, Id, Key, Modal, Rect, Response, RichText, Sense, Stroke, StrokeKind, TextEdit,
@@ -10,6 +10,7 @@ use tokio::runtime::Handle;
 
 use super::{Open, State, Window};
 use crate::later::Later;
+use crate::model::Model;
 use crate::people::COLORS;
 use crate::settings::{Look, Settings};
 use crate::theme::{Colors, FIELD, GAP};
@@ -23,6 +24,7 @@ pub(super) enum Dialog {
     Share { asked: Later<Result<Ticket>>, ticket: Option<Result<Invitation, String>>, is_copied: bool },
     Join { text: String, error: Option<String> },
     Boards { new: String, error: Option<String> },
+    Convert { error: Option<String> },
     You,
 }
 
@@ -48,7 +50,7 @@ enum Next {
     Close,
     /// Shows another board.
     Show(Space),
-    /// Shows a board once it is created or joined.
+    /// Shows a board once it is created, joined or converted.
     Await(Later<Result<Space>>),
 }
 
@@ -69,7 +71,7 @@ impl Dialog {
 
     /// Shows an error in the dialog.
     fn fail(&mut self, why: String) {
-        if let Self::Join { error, .. } | Self::Boards { error, .. } = self {
+        if let Self::Join { error, .. } | Self::Boards { error, .. } | Self::Convert { error } = self {
             *error = Some(why);
         }
     }
@@ -101,6 +103,7 @@ impl Window {
                 }
                 Dialog::Join { text, error } => show_join(ui, open, text, error),
                 Dialog::Boards { new, error } => show_boards(ui, open, new, error),
+                Dialog::Convert { error } => show_convert(ui, open, error.as_ref()),
                 Dialog::You => show_you(ui, &mut self.settings),
             }
         });
@@ -227,9 +230,39 @@ fn show_boards(ui: &mut Ui, open: &Open, new: &mut String, error: &mut Option<St
     let is_pressed = ui.add_enabled(!new.trim().is_empty(), Button::new("Begin a new board")).clicked();
     if is_pressed || is_entered {
         let (node, name) = (open.node.clone(), new.trim().to_owned());
-        return Next::Await(Later::new(&open.runtime, ui.ctx(), async move { node.create(&name).await }));
+        return Next::Await(Later::new(
+            &open.runtime,
+            ui.ctx(),
+            async move { Model::create(&node, &name).await },
+        ));
     }
     close(ui)
+}
+
+/// Draws the line that offers the conversion. Returns the dialog if the user asked for it.
+pub(super) fn offer_conversion(ui: &mut Ui) -> Option<Dialog> {
+    let line = ui.horizontal_wrapped(|ui| {
+        let is_asked = ui.button("Convert this board…").clicked();
+        ui.label(RichText::new("This board has the layout of older versions.").color(Colors::of(ui).soft));
+        is_asked
+    });
+    line.inner.then_some(Dialog::Convert { error: None })
+}
+
+fn show_convert(ui: &mut Ui, open: &Open, error: Option<&String>) -> Next {
+    let words = "The cards move to a table, on all devices. Two people can then edit different fields of a card, and \
+                 both changes stay.";
+    title(ui, "Convert this board?", words);
+    let warning = "Older versions of this app will no longer see new cards, renames or moves. Update all devices first.";
+    ui.label(RichText::new(warning).color(Colors::of(ui).note));
+    ui.label("You cannot undo the conversion, or your edits before it.");
+    trouble(ui, error);
+    if ui.button("Convert for all devices").clicked() {
+        let space = open.board.space().clone();
+        let converted = async move { Model::new(&space).convert().await.map(|()| space) };
+        return Next::Await(Later::new(&open.runtime, ui.ctx(), converted));
+    }
+    if ui.button("Keep it as it is").clicked() { Next::Close } else { Next::Stay }
 }
 
 fn show_you(ui: &mut Ui, settings: &mut Settings) -> Next {

@@ -34,7 +34,7 @@ pub struct Window {
     settings: Settings,
     state: State,
     dialog: Option<Dialog>,
-    /// A board that is being created or joined.
+    /// A board that is being created, joined or converted.
     arriving: Option<Later<Result<Space>>>,
 }
 
@@ -186,6 +186,9 @@ impl Window {
                 && crate::widgets::message(ui, news)
             {
                 open.news = None;
+            }
+            if open.board.content().is_convertible() {
+                self.dialog = dialogs::offer_conversion(ui).or(self.dialog.take());
             }
             open.board.show(ui);
         });

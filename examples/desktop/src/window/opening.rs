@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use rejoin::{Builder, Error, Node, Result, Space, Ticket, What};
 
+use crate::model::Model;
+
 /// The name of a new board.
 const NAME: &str = "board";
 /// The listen addresses. Pages dial the last one.
@@ -51,7 +53,10 @@ async fn choose(node: &Node, ticket: Option<&str>, name: Option<&str>) -> Result
         return node.join(&ticket.parse::<Ticket>()?).await;
     }
     if let Some(name) = name {
-        return node.space_or_create(name).await;
+        return match node.space_named(name) {
+            Err(Error::NoSuchSpace(_)) => Model::create(node, name).await,
+            found => found,
+        };
     }
     if let Some((_, why)) = node.unusable().into_iter().next().filter(|_| node.spaces().is_empty()) {
         // A new empty board in place of a damaged one would look like data loss.
@@ -59,7 +64,7 @@ async fn choose(node: &Node, ticket: Option<&str>, name: Option<&str>) -> Result
     }
     match node.spaces().into_iter().next() {
         Some(space) => Ok(space),
-        None => node.create(NAME).await,
+        None => Model::create(node, NAME).await,
     }
 }
 

@@ -4,14 +4,25 @@
 //! Other programs, including newer ones, write to the same space. Data that this program does not understand is still shown
 //! and preserved.
 
-use std::collections::{BTreeMap, HashMap};
+mod list;
+mod table;
+
 use std::ops::ControlFlow;
 
-use rejoin::core::crdt::{Item, ItemId, Keys, ListView, LwwMapView, OrSetView, PnCounterView};
+use rejoin::core::crdt::{Keys, LwwRegisterView, OrSetView, PnCounterView};
 use rejoin::core::engine::{Transaction, WriteError};
-use rejoin::core::row::{DataError, Object, ReadRows};
+use rejoin::core::row::{Fields, Object, ReadRows};
 use rejoin::net::replica::Storage;
-use rejoin::{Commit, Result, Space, Undone, Value};
+use rejoin::{Batch, Commit, Node, Result, Space, Undone, Value};
+
+use list::CardList;
+use table::CardTable;
+
+const TITLE: &str = "title";
+const COLUMN: &str = "column";
+const SOUND: &str = "a name is a path";
+/// Cards that a conversion copies in one transaction.
+const COPIES: usize = 200;
 
 /// The column of a card.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -56,11 +67,28 @@ impl Column {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Card {
     /// The id, which never changes.
-    pub id: ItemId,
+    pub id: String,
     /// The title.
     pub title: String,
     /// The column.
     pub column: Column,
+}
+
+impl Card {
+    fn new(id: String, title: Option<&Value>, column: Option<&Value>) -> Self {
+        let title = title.and_then(Value::as_str).unwrap_or("(a card of another program)").to_owned();
+        Self { id, title, column: column.map(Column::of).unwrap_or_default() }
+    }
+}
+
+/// How a board stores its cards.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Layout {
+    /// A list and a map, which all versions read. A board of which nothing has arrived yet has this layout too.
+    #[default]
+    List,
+    /// A table, which release 0.1.0 cannot read.
+    Table,
 }
 
 /// The content of a board, except its note.
@@ -72,9 +100,16 @@ pub struct Content {
     pub tags: Vec<String>,
     /// The number of likes.
     pub likes: i64,
+    /// Where edits of cards are written.
+    pub layout: Layout,
 }
 
 impl Content {
+    /// Whether to offer [`Model::convert`]. A board without cards may be a table that has not arrived yet.
+    pub fn is_convertible(&self) -> bool {
+        self.layout == Layout::List && !self.cards.is_empty()
+    }
+
     /// The cards of a column.
     pub fn of(&self, column: Column) -> impl Iterator<Item = &Card> + Clone {
         self.cards.iter().filter(move |card| card.column == column)
@@ -82,7 +117,7 @@ impl Content {
 
     /// Returns where a card lands after moving `across` columns and `down` cards, or `None` at the edge. In another column
     /// it keeps its height, if that column has enough cards.
-    pub fn step(&self, id: ItemId, across: isize, down: isize) -> Option<Place> {
+    pub fn step(&self, id: &str, across: isize, down: isize) -> Option<Place> {
         let card = self.cards.iter().find(|card| card.id == id)?;
         let from = Column::ALL.iter().position(|column| *column == card.column)?;
         let column = *Column::ALL.get(from.checked_add_signed(across)?)?;
@@ -91,17 +126,17 @@ impl Content {
         if across == 0 && height > there.len() {
             return None;
         }
-        Some(Place { column, before: there.get(height).map(|card| card.id) })
+        Some(Place { column, before: there.get(height).map(|card| card.id.clone()) })
     }
 }
 
 /// The destination of a card.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     /// The column.
     pub column: Column,
     /// The card to insert before; `None` for the end of the column.
-    pub before: Option<ItemId>,
+    pub before: Option<String>,
 }
 
 /// Reads and writes a board. The next read shows each write; await its commit to wait for the disk.
@@ -111,27 +146,59 @@ pub struct Place {
 #[derive(Clone, Debug)]
 pub struct Model {
     space: Space,
-    cards: ListView,
-    column: LwwMapView,
+    layout: LwwRegisterView,
+    list: CardList,
+    table: CardTable,
     tags: OrSetView,
     likes: PnCounterView,
 }
 
-const TITLE: &str = "title";
-/// The card's initial column. It is stored in the card, so that a new card is one row and counts as one change.
-const COLUMN: &str = "column";
-
 impl Model {
     /// The board in a space.
     pub fn new(space: &Space) -> Self {
-        let sound = "a name is a path";
         Self {
             space: space.clone(),
-            cards: ListView::at("cards").expect(sound),
-            column: LwwMapView::at("column").expect(sound),
-            tags: OrSetView::at("tags").expect(sound),
-            likes: PnCounterView::at("likes").expect(sound),
+            layout: LwwRegisterView::at("layout").expect(SOUND),
+            list: CardList::new(),
+            table: CardTable::new(),
+            tags: OrSetView::at("tags").expect(SOUND),
+            likes: PnCounterView::at("likes").expect(SOUND),
         }
+    }
+
+    /// Creates a space with an empty board in the table layout.
+    pub async fn create(node: &Node, name: &str) -> Result<Space> {
+        let space = node.create(name).await?;
+        Self::new(&space).convert().await?;
+        Ok(space)
+    }
+
+    /// Changes the board to the table layout, on all devices. Older versions then miss new cards, renames and moves.
+    ///
+    /// It clears this device's undo history: undoing it would hide the cards that other devices have added since.
+    pub async fn convert(&self) -> Result<()> {
+        let (limit, ..) = self.space.undo_depth()?;
+        if limit == 0 {
+            return self.move_to_table().await;
+        }
+        self.space.keep_undo(0).await?;
+        let outcome = self.move_to_table().await;
+        outcome.and(self.space.keep_undo(limit).await)
+    }
+
+    async fn move_to_table(&self) -> Result<()> {
+        let Content { cards, layout: Layout::List, .. } = self.read()? else { return Ok(()) };
+        let cards: Vec<(u32, Card)> = (0..).zip(cards).collect();
+        for cards in cards.chunks(COPIES) {
+            self.space.batch(|batch| self.table.copy(batch, cards)).detach()?;
+        }
+        // The layout changes last, so an interrupted conversion is offered again.
+        let last = self.space.batch(|batch| {
+            batch.check(self.layout.object())?;
+            self.layout.put(batch.rows(), "table")?;
+            self.list.add_notice(batch)
+        });
+        last.await
     }
 
     /// Reads the whole board.
@@ -142,24 +209,22 @@ impl Model {
                 tags.extend(tag.as_str().map(str::to_owned));
                 ControlFlow::Continue(())
             })?;
-            Ok(Content { cards: self.cards(rows)?, tags, likes: self.likes.value(rows)? })
+            let layout = self.layout(rows)?;
+            let cards = match layout {
+                Layout::List => self.list.read(rows)?.into_iter().map(|listed| listed.card).collect(),
+                Layout::Table => self.table.read(rows)?.into_iter().map(|ranked| ranked.card).collect(),
+            };
+            Ok(Content { cards, tags, likes: self.likes.value(rows)?, layout })
         })
     }
 
-    fn cards<R: ReadRows>(&self, rows: &R) -> Result<Vec<Card>, R::Error> {
-        let mut columns = HashMap::new();
-        self.column.visit(rows, &Keys::All, |card, column| {
-            columns.insert(card, Column::of(&column));
-            ControlFlow::Continue(())
-        })?;
-        let card = |Item { id, value }| {
-            let said = |key| value.as_map().and_then(|card| card.get(key));
-            let title = said(TITLE).and_then(Value::as_str).unwrap_or("(a card of another program)");
-            let moved = columns.get(&id.to_string().into()).copied();
-            let column = moved.or_else(|| said(COLUMN).map(Column::of)).unwrap_or_default();
-            Card { id, title: title.to_owned(), column }
-        };
-        Ok(self.cards.items(rows)?.into_iter().map(card).collect())
+    fn layout<R: ReadRows>(&self, rows: &R) -> Result<Layout, R::Error> {
+        Ok(if self.layout.get(rows)?.is_some() { Layout::Table } else { Layout::List })
+    }
+
+    /// Reads the layout in the transaction that depends on it.
+    fn write_cards<T>(&self, write: impl FnOnce(Layout, &mut Batch<'_, '_>) -> Result<T>) -> Commit<T> {
+        self.space.batch(|batch| write(self.layout(batch.rows())?, batch))
     }
 
     fn write<T>(
@@ -173,51 +238,35 @@ impl Model {
         })
     }
 
-    /// Adds a card at the end of a column.
-    pub fn add(&self, title: &str, column: Column) -> Commit<ItemId> {
-        let card = [(TITLE, title), (COLUMN, column.key())];
-        let card: BTreeMap<String, Value> = card.map(|(key, text)| (key.to_owned(), text.into())).into();
-        self.write(self.cards.object(), |tx| self.cards.push(tx, card))
+    /// Adds a card at the end of a column, and gives its id.
+    pub fn add(&self, title: &str, column: Column) -> Commit<String> {
+        self.write_cards(|layout, batch| match layout {
+            Layout::List => self.list.add(batch, title, column),
+            Layout::Table => self.table.add(batch, title, column),
+        })
     }
 
     /// Renames a card. Fails if the card was removed.
-    pub fn rename(&self, id: ItemId, title: &str) -> Commit<()> {
-        self.write(self.cards.object(), |tx| {
-            // Keep the fields that other programs wrote.
-            let card = self.cards.get(tx, id)?;
-            let mut card = card.and_then(|card| card.as_map().cloned()).unwrap_or_default();
-            card.insert(TITLE.to_owned(), title.into());
-            self.cards.set(tx, id, card)
+    pub fn rename(&self, id: &str, title: &str) -> Commit<()> {
+        self.write_cards(|layout, batch| match layout {
+            Layout::List => self.list.rename(batch, id, title),
+            Layout::Table => self.table.rename(batch, id, title),
         })
     }
 
     /// Removes a card.
-    pub fn remove(&self, id: ItemId) -> Commit<()> {
-        self.write(self.cards.object(), |tx| {
-            self.cards.remove(tx, id)?;
-            self.column.remove(tx, id.to_string())
+    pub fn remove(&self, id: &str) -> Commit<()> {
+        self.write_cards(|layout, batch| match layout {
+            Layout::List => self.list.remove(batch, id),
+            Layout::Table => self.table.remove(batch, id),
         })
     }
 
     /// Moves a card within its column or into another one. Fails if the card was removed.
-    pub fn place(&self, id: ItemId, to: Place) -> Commit<()> {
-        self.write(self.cards.object(), |tx| {
-            let mut others = self.cards(tx)?;
-            let here = others.iter().position(|card| card.id == id).ok_or(DataError::NoItem)?;
-            let card = others.remove(here);
-            let before = to.before.and_then(|before| others.iter().position(|card| card.id == before));
-            let last = others.iter().rposition(|card| card.column == to.column);
-            // A card that moves into an empty column keeps its list position.
-            let index = before.or(last.map(|last| last + 1)).unwrap_or(here);
-            // Change the list position only if the card passes a card of the target column.
-            let passed = &others[here.min(index)..here.max(index)];
-            if passed.iter().any(|other| other.column == to.column) {
-                self.cards.move_to(tx, id, index)?;
-            }
-            if card.column != to.column {
-                self.column.put(tx, id.to_string(), to.column.key())?;
-            }
-            Ok(())
+    pub fn place(&self, id: &str, to: &Place) -> Commit<()> {
+        self.write_cards(|layout, batch| match layout {
+            Layout::List => self.list.place(batch, id, to),
+            Layout::Table => self.table.place(batch, id, to),
         })
     }
 
@@ -245,6 +294,10 @@ impl Model {
     pub fn redo(&self) -> Commit<Option<Undone>> {
         turn(|| self.space.redo())
     }
+}
+
+fn fields<const N: usize>(fields: [(&str, Value); N]) -> Fields {
+    fields.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
 /// Skips the edits of the note: they are in the undo history, but the space cannot undo them.

@@ -1,83 +1,144 @@
 //! Tests concurrent edits of a board on two devices, without a window.
 
+mod conversion;
+
 use std::time::Duration;
 
-use rejoin::core::crdt::ItemId;
-use rejoin::testing::network;
+use rejoin::testing::{Network, network};
 use rejoin::{Space, Value};
-use rejoin_desktop::model::{Column, Content, Model, Place};
+use rejoin_desktop::model::{Column, Content, Layout, Model, Place};
 use rejoin_desktop::note::Note;
+use serde_json::json;
 
 fn titles(content: &Content, column: Column) -> Vec<&str> {
     content.of(column).map(|card| card.title.as_str()).collect()
 }
 
-fn add(model: &Model, title: &str, column: Column) -> ItemId {
+fn add(model: &Model, title: &str, column: Column) -> String {
     model.add(title, column).detach().expect("made")
+}
+
+fn put(model: &Model, card: &str, column: Column, before: Option<&str>) {
+    model.place(card, &Place { column, before: before.map(str::to_owned) }).detach().expect("moved");
+}
+
+/// The titles of each column.
+fn columns(model: &Model) -> [String; 3] {
+    let content = model.read().expect("read");
+    Column::ALL.map(|column| titles(&content, column).join(", "))
+}
+
+/// Devices that share an empty board.
+async fn board<const N: usize>(layout: Layout) -> (Network, Vec<Space>, [Model; N]) {
+    let net = network(N).await.expect("a network");
+    let spaces = net.create("board").await.expect("a space");
+    let models: [Model; N] = std::array::from_fn(|at| Model::new(&spaces[at]));
+    if layout == Layout::Table {
+        models[0].convert().await.expect("converted");
+    }
+    net.settle(&spaces).await.expect("equal");
+    (net, spaces, models)
+}
+
+/// Connects all devices, and returns the columns that each of them then shows.
+async fn meet(net: &Network, spaces: &[Space]) -> [String; 3] {
+    net.heal_all();
+    net.settle(spaces).await.expect("equal");
+    let shown: Vec<_> = spaces.iter().map(|space| columns(&Model::new(space))).collect();
+    assert!(shown.iter().all(|columns| *columns == shown[0]), "{shown:?}");
+    shown[0].clone()
 }
 
 #[tokio::test]
 async fn a_concurrently_moved_card_exists_once_and_keeps_its_new_title() {
-    let net = network(2).await.expect("a network");
-    let boards = net.create("board").await.expect("a space");
-    let [ada, bo] = [0, 1].map(|at: usize| Model::new(&boards[at]));
-    let [_, bread, salt] = ["milk", "bread", "salt"].map(|title| add(&ada, title, Column::Todo));
-    net.settle(&boards).await.expect("equal");
+    for layout in [Layout::List, Layout::Table] {
+        let (net, spaces, [ada, bo]) = board(layout).await;
+        let [milk, bread, salt] = ["milk", "bread", "salt"].map(|title| add(&ada, title, Column::Todo));
+        meet(&net, &spaces).await;
 
+        net.isolate(1);
+        bo.rename(&bread, "rye bread").detach().expect("renamed");
+        put(&bo, &bread, Column::Done, None);
+        put(&ada, &bread, Column::Doing, None);
+        put(&bo, &salt, Column::Todo, Some(&milk));
+        let [todo, doing, done] = meet(&net, &spaces).await;
+        assert_eq!(todo, "salt, milk");
+        assert_eq!(doing + &done, "rye bread", "in one column, and there once");
+
+        ada.remove(&bread).detach().expect("removed");
+        let back = Place { column: Column::Todo, before: None };
+        assert!(ada.place(&bread, &back).detach().is_err(), "it is gone");
+        assert!(ada.rename(&bread, "toast").detach().is_err(), "it is gone");
+        assert_eq!(columns(&ada), ["salt, milk", "", ""]);
+        net.close().await.expect("closed");
+    }
+}
+
+#[tokio::test]
+async fn a_rename_and_a_field_of_another_program_both_stay() {
+    let (net, spaces, [ada, _]) = board(Layout::Table).await;
+    let tea = add(&ada, "tea", Column::Todo);
+    meet(&net, &spaces).await;
     net.isolate(1);
-    ada.place(bread, Place { column: Column::Doing, before: None }).detach().expect("moved");
-    bo.place(bread, Place { column: Column::Done, before: None }).detach().expect("moved");
-    bo.rename(bread, "rye bread").detach().expect("renamed");
-    bo.place(salt, Place { column: Column::Todo, before: Some(bo.read().expect("read").cards[0].id) })
-        .detach()
-        .expect("moved");
-    net.heal_all();
-    net.settle(&boards).await.expect("equal");
-    let content = ada.read().expect("read");
-    assert_eq!(content, bo.read().expect("read"));
-    assert_eq!(titles(&content, Column::Todo), ["salt", "milk"]);
-    let moved = [titles(&content, Column::Doing), titles(&content, Column::Done)].concat();
-    assert_eq!(moved, ["rye bread"], "in one column, and there once");
-
-    ada.remove(bread).detach().expect("removed");
-    assert!(ada.place(bread, Place { column: Column::Todo, before: None }).detach().is_err(), "it is gone");
-    assert_eq!(ada.read().expect("read").cards.len(), 2);
+    let records = spaces[1].table::<serde_json::Value>("records");
+    ada.rename(&tea, "green tea").detach().expect("renamed");
+    assert!(records.patch(&tea, json!({ "due": 7 })).await.expect("written"));
+    records.insert(17, json!({ "rank": "first" })).await.expect("written");
+    assert_eq!(meet(&net, &spaces).await, ["(a card of another program), green tea", "", ""]);
+    assert_eq!(records.get(&tea).expect("read").expect("there")["due"], 7);
+    ada.remove("17").detach().expect("removed");
+    assert_eq!(columns(&ada), ["green tea", "", ""]);
     net.close().await.expect("closed");
 }
 
 #[tokio::test]
 async fn a_new_card_is_one_change_wherever_it_is_added() {
-    let net = network(1).await.expect("a network");
-    let space = net.create("board").await.expect("a space").remove(0);
-    space.keep_undo(10).await.expect("kept");
-    let (model, changes) = (Model::new(&space), || space.status().expect("read").unsynced);
-    let bread = add(&model, "bread", Column::Doing);
-    assert_eq!(changes(), 1);
-    assert_eq!(titles(&model.read().expect("read"), Column::Doing), ["bread"]);
-    // The target column is empty, so the card keeps its list position.
-    model.place(bread, Place { column: Column::Done, before: None }).await.expect("moved");
-    assert_eq!(changes(), 2);
-    assert_eq!(titles(&model.read().expect("read"), Column::Done), ["bread"]);
-    model.undo().await.expect("undone");
-    assert_eq!(titles(&model.read().expect("read"), Column::Doing), ["bread"]);
-    model.undo().await.expect("undone");
-    assert_eq!(model.read().expect("read").cards, []);
+    for layout in [Layout::List, Layout::Table] {
+        let (net, spaces, [model]) = board(layout).await;
+        spaces[0].keep_undo(10).await.expect("kept");
+        let changes = || spaces[0].status().expect("read").unsynced;
+        let before = changes();
+        let bread = add(&model, "bread", Column::Doing);
+        assert_eq!(changes(), before + 1);
+        put(&model, &bread, Column::Doing, None);
+        assert_eq!(changes(), before + 1, "a card that stays in its place is not written");
+        put(&model, &bread, Column::Done, None);
+        assert_eq!(changes(), before + 2);
+        assert_eq!(columns(&model), ["", "", "bread"]);
+        model.undo().await.expect("undone");
+        assert_eq!(columns(&model), ["", "bread", ""]);
+        model.undo().await.expect("undone");
+        assert_eq!(model.read().expect("read").cards, []);
+        net.close().await.expect("closed");
+    }
+}
+
+/// Each move halves the room between two ranks, so the column has to be numbered again.
+#[tokio::test]
+async fn cards_keep_their_order_through_many_moves_into_one_gap() {
+    let (net, _, [model]) = board(Layout::Table).await;
+    let [_, b, c, _] = ["a", "b", "c", "d"].map(|title| add(&model, title, Column::Todo));
+    for _ in 0..100 {
+        put(&model, &c, Column::Todo, Some(&b));
+        assert_eq!(columns(&model)[0], "a, c, b, d");
+        put(&model, &b, Column::Todo, Some(&c));
+        assert_eq!(columns(&model)[0], "a, b, c, d");
+    }
     net.close().await.expect("closed");
 }
 
 #[tokio::test]
 async fn steps_end_at_the_edges() {
-    let net = network(1).await.expect("a network");
-    let model = Model::new(&net.create("board").await.expect("a space")[0]);
+    let (net, _, [model]) = board(Layout::Table).await;
     let [one, two] = ["one", "two"].map(|title| add(&model, title, Column::Todo));
     let three = add(&model, "three", Column::Doing);
     let content = model.read().expect("read");
-    assert_eq!(content.step(one, 0, -1), None);
-    assert_eq!(content.step(two, 0, 1), None);
-    assert_eq!(content.step(one, -1, 0), None);
-    assert_eq!(content.step(one, 0, 1), Some(Place { column: Column::Todo, before: None }));
-    assert_eq!(content.step(one, 1, 0), Some(Place { column: Column::Doing, before: Some(three) }));
-    assert_eq!(content.step(two, 1, 0), Some(Place { column: Column::Doing, before: None }));
+    assert_eq!(content.step(&one, 0, -1), None);
+    assert_eq!(content.step(&two, 0, 1), None);
+    assert_eq!(content.step(&one, -1, 0), None);
+    assert_eq!(content.step(&one, 0, 1), Some(Place { column: Column::Todo, before: None }));
+    assert_eq!(content.step(&one, 1, 0), Some(Place { column: Column::Doing, before: Some(three) }));
+    assert_eq!(content.step(&two, 1, 0), Some(Place { column: Column::Doing, before: None }));
     net.close().await.expect("closed");
 }
 
@@ -98,7 +159,7 @@ async fn data_of_other_programs_is_shown_and_preserved() {
     let content = model.read().expect("read");
     assert_eq!(titles(&content, Column::Todo), ["tea", "(a card of another program)"]);
     assert!(content.tags.is_empty());
-    model.rename(tea, "green tea").await.expect("renamed");
+    model.rename(&tea.to_string(), "green tea").await.expect("renamed");
     let kept = space.list::<Value>("cards").get(tea).expect("read").expect("there");
     assert_eq!(kept.as_map().and_then(|card| card.get("due")), Some(&7_i64.into()));
     net.close().await.expect("closed");
