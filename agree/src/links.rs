@@ -61,11 +61,18 @@ pub(crate) struct Greeting {
 pub(crate) struct Links {
     pub(crate) network: Network,
     dialled: Arc<Mutex<HashMap<PeerId, Instant>>>,
+    /// When each follower last answered entries or a heartbeat.
+    answered: Arc<Mutex<HashMap<Seat, Instant>>>,
 }
 
 impl Links {
     pub(crate) fn new(network: Network) -> Self {
-        Self { network, dialled: Arc::default() }
+        Self { network, dialled: Arc::default(), answered: Arc::default() }
+    }
+
+    /// Whether a follower has answered lately. While the log is idle, a dead one lacks no entry.
+    pub(crate) fn is_answering(&self, seat: Seat) -> bool {
+        lock(&self.answered).get(&seat).is_some_and(|at| at.elapsed() < 2 * APPEND_TIME)
     }
 
     /// Fails at once if the hub is not connected, and dials it for a later call.
@@ -160,7 +167,10 @@ impl RaftNetwork<Types> for Link {
                 answer
             }
         };
-        Ok(answer.map_err(|error| Unreachable::new(&error))?.map_err(|error| Unreachable::new(&error))?)
+        let answer =
+            answer.map_err(|error| Unreachable::new(&error))?.map_err(|error| Unreachable::new(&error))?;
+        lock(&self.links.answered).insert(self.seat, Instant::now());
+        Ok(answer)
     }
 
     async fn install_snapshot(

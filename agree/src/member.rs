@@ -124,6 +124,7 @@ impl Member {
         let members = now.membership_config.membership();
         let hubs = members.nodes().filter_map(|(seat, hub)| {
             let stored = now.replication.as_ref().and_then(|all| *all.get(seat)?);
+            let stored = stored.filter(|_| *seat == self.seat || self.links.is_answering(*seat));
             let behind = stored.map(|stored| length.saturating_sub(stored.index + 1));
             Some((
                 Id(hub.peer()?),

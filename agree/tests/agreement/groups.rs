@@ -95,6 +95,9 @@ async fn of_many_claims_on_all_hubs_one_wins_and_a_minority_grants_nothing() {
     let leader = hubs[0].sees(|group| group.leader.is_some()).await.leader;
     hubs.sort_by_key(|hub| Some(hub.node.id()) != leader);
     hubs[1].stop().await;
+    hubs[0]
+        .sees(|group| group.hubs.iter().all(|hub| hub.behind.is_none() == (hub.id == hubs[1].node.id())))
+        .await;
     invalid(hubs[0].claims().remove_hub(hubs[2].node.id()).await, "too few of the remaining hubs answer");
     hubs[2].stop().await;
     assert!(hubs[0].has_no_majority().await);

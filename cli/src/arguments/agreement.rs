@@ -10,8 +10,9 @@ use super::values::time;
 /// The arguments of `claim`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-A claim needs a majority of the hubs that run `rejoin serve --agree`. On such a hub, leave out --at. Other devices need
-`rejoin agree allow` on a hub first. The exit code is 1 if the key is taken, and 3 if no majority answered in --within seconds.")]
+A claim needs a majority of the hubs that run `rejoin serve --agree`. On such a hub, leave out --at. Other devices need \
+`rejoin agree allow` on a hub first.
+The exit code is 1 if the key is taken, and 3 if no majority answered in --within seconds.")]
 pub(crate) struct Claim {
     /// The addresses of the hubs, separated by commas. Default: the hub that runs on this data directory.
     #[arg(long, global = true, value_name = "MULTIADDR", value_delimiter = ',')]
