@@ -49,7 +49,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         Some(address) => Some(Endpoint::open(address).await?),
         None => None,
     };
-    let gateway = Gateway::open(data, &options.http)?;
+    let gateway = Gateway::open(&options.http)?;
     let urls = [
         ("metrics", endpoint.as_ref().map(Endpoint::address)),
         ("http", gateway.as_ref().map(Gateway::address)),

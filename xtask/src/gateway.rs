@@ -82,7 +82,7 @@ impl Hub {
     fn start(program: &Path) -> Result<Self, String> {
         let data = cache::target().join("gateway");
         let (node, address) = Node::start(program, &data, "http")?;
-        let add = "access add check --all-spaces --may admin --rate 1000000 --streams 10000 --data";
+        let add = "access add check --all-spaces --claims= --may admin --rate 1000000 --streams 10000 --data";
         let token = Line::of(program, add).path(&data).output(&data)?.trim().to_owned();
         Ok(Self { node, data, address, token })
     }

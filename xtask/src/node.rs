@@ -18,7 +18,13 @@ impl Node {
     pub(crate) fn start(program: &Path, data: &Path, server: &str) -> Result<(Self, String), String> {
         files::remove(data)?;
         Line::of(program, "new board --json --data").path(data).output(Path::new("."))?;
-        let words = format!("serve --no-mdns --listen /ip4/127.0.0.1/tcp/0 --{server} 127.0.0.1:0 --data");
+        // As a group of one hub, it also grants claims.
+        let (id, here) =
+            (Line::of(program, "init --data").path(data).output(Path::new("."))?, "/ip4/127.0.0.1/tcp/0");
+        let words = format!(
+            "serve --no-mdns --listen {here} --agree {here}/p2p/{} --{server} 127.0.0.1:0 --data",
+            id.trim()
+        );
         let child = Command::new(program).args(words.split(' ')).arg(data).stdout(Stdio::piped()).spawn();
         let mut node = Self(child.map_err(files::cannot("start", program))?);
         let lines = BufReader::new(node.0.stdout.take().expect("piped")).lines().map_while(Result::ok);

@@ -36,12 +36,15 @@ pub(crate) struct NewAccess {
     /// A name for the token, such as that of the program that uses it.
     #[arg(value_parser = name)]
     pub(crate) name: String,
-    /// A space that it may use; repeatable.
-    #[arg(long, value_name = "SPACE", required_unless_present = "all_spaces")]
+    /// A space that it may use; repeatable. Write NAME=ID for a space on other hubs of the fleet.
+    #[arg(long, value_name = "SPACE", required_unless_present_any = ["all_spaces", "claims"])]
     pub(crate) space: Vec<String>,
     /// Let it use every space, also later ones.
     #[arg(long, conflicts_with = "space")]
     pub(crate) all_spaces: bool,
+    /// Let it use the claims whose keys start with this text; '' allows all.
+    #[arg(long, value_name = "PREFIX")]
+    pub(crate) claims: Option<String>,
     /// What it may do. An admin also creates and joins spaces, and needs --all-spaces.
     #[arg(long, value_name = "RIGHT", default_value = "read")]
     pub(crate) may: Right,

@@ -57,6 +57,7 @@ serve --metrics --log json                  # for Prometheus and a log collector
 serve --http                                # for curl and backends
 access add cron --space board --may write --expires 90d
 access add backend --all-spaces --may admin --rate 5000
+access add worker --claims jobs/ --may write
 access ls
 access ls --json
 access rm cron

@@ -48,10 +48,11 @@ use crate::request::Request;
 pub(crate) use authors::Authors;
 pub(crate) use batch::read as read_batch;
 pub(crate) use check::Check;
-pub(crate) use data::{Pair, named as map_key};
+pub(crate) use data::{Pair, key_in, named as map_key};
 pub(crate) use feed::change;
 pub(crate) use members::invite;
 pub(crate) use resolve::value;
+pub(crate) use table::{Keyed, narrow};
 
 /// Runs a command.
 pub(crate) async fn run(node: &Node, request: &Request, answer: &mut Answer<'_>) -> Result<(), Failure> {
@@ -153,7 +154,7 @@ async fn perform(
         }
         Command::Revoke(asked) => revoke::revoke(node, asked, answer).await?,
         Command::Adopt(asked) => revoke::adopt(node, asked, receipt, answer).await?,
-        Command::Access(command) => access::access(node, command, answer)?,
+        Command::Access(command) => access::access(node, command, answer).await?,
         Command::Ls { space } => spaces::objects(node, space, answer)?,
         // `run_once` prints the token.
         Command::Token { .. } => {}

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::BodyExt;
-use hyper::HeaderMap;
+use hyper::Request;
 use hyper::body::{Body, Incoming};
+use hyper::http::request::Parts;
 use rejoin::core::clock::Frontier;
 use rejoin::{Space, Token};
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::{Map, Value};
 use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 use tokio::time::timeout;
@@ -16,7 +18,7 @@ use tokio::time::timeout;
 use super::clients::{Client, Room};
 use super::parameters::Parameters;
 use super::problem::{Kind, Problem};
-use super::routes::Names;
+use super::routes::{Names, Route};
 use crate::input::json::Raw;
 use crate::input::{Mistake, Place};
 
@@ -38,8 +40,10 @@ pub(super) struct Call {
     pub(super) client: Arc<Client>,
     pub(super) names: Names,
     pub(super) parameters: Parameters,
-    pub(super) headers: HeaderMap,
-    pub(super) body: Incoming,
+    pub(super) head: Parts,
+    body: Incoming,
+    /// The body, if it was received in order to forward it.
+    received: Option<Text>,
 }
 
 /// The body of a request.
@@ -49,6 +53,22 @@ pub(super) struct Text {
 }
 
 impl Call {
+    pub(super) fn new(
+        client: Arc<Client>,
+        route: &Route,
+        request: Request<Incoming>,
+    ) -> Result<Self, Problem> {
+        if Some(client.grant.may) < route.needs {
+            let words = "this token lacks the right: `rejoin access add --may` sets the rights of a new one";
+            return Err(Problem::new(Kind::NotAllowed, words));
+        }
+        let (head, body) = request.into_parts();
+        let parameters = Parameters::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+        let names = route.names(head.uri.path())?;
+        check_path(&names.path)?;
+        Ok(Self { client, names, parameters, head, body, received: None })
+    }
+
     pub(super) fn within(&self) -> Result<Duration, Problem> {
         let [usual, most] = WITHIN;
         Ok(Duration::from_secs(self.parameters.number("within", 0..=most)?.unwrap_or(usual).into()))
@@ -68,8 +88,17 @@ impl Call {
         Ok(())
     }
 
+    /// Like [`Call::body`], and keeps the body for a later call.
+    pub(super) async fn peek_body(&mut self) -> Result<&Text, Problem> {
+        let body = self.body().await?;
+        Ok(self.received.insert(body))
+    }
+
     /// Receives the body, which must be one JSON value. The content type is ignored, so that `curl -d` works.
     pub(super) async fn body(&mut self) -> Result<Text, Problem> {
+        if let Some(body) = self.received.take() {
+            return Ok(body);
+        }
         let too_large = || Problem::new(Kind::TooLarge, "a body has at most 2 MiB: split the request");
         let length = self.body.size_hint().exact().unwrap_or(BODY_BYTES.into());
         let length =
@@ -114,7 +143,16 @@ impl Text {
                 "the body must be a JSON object; nothing was written",
             ));
         }
-        self.parse(Kind::BadRequest)
+        let mut fields: Map<String, Value> = self.parse(Kind::InvalidData)?;
+        // For JSON Schema, and for clients that have only floats, 1.0 is a whole number.
+        for field in fields.values_mut().filter(|field| field.is_f64()) {
+            let whole = field.as_f64().filter(|number| number.fract() == 0.0);
+            if let Some(whole) = whole.and_then(|number| format!("{number:.0}").parse::<i64>().ok()) {
+                *field = whole.into();
+            }
+        }
+        serde_json::from_value(fields.into())
+            .map_err(|why| Problem::new(Kind::BadRequest, format!("{why}; nothing was written")))
     }
 }
 

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use hyper::HeaderMap;
 use hyper::body::Bytes;
 use hyper::header::AUTHORIZATION;
+use rejoin::Node;
 use rejoin::core::resilience::Bucket;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -41,8 +42,8 @@ pub(super) struct Client {
 pub(super) struct Room(OwnedSemaphorePermit);
 
 impl Clients {
-    pub(super) fn new(grants: Grants) -> Self {
-        Self { grants, active: Mutex::default(), start: Instant::now() }
+    pub(super) fn new(node: &Node) -> Self {
+        Self { grants: Grants::of(node), active: Mutex::default(), start: Instant::now() }
     }
 
     /// Finds the client of a request, and counts the request against its rate.

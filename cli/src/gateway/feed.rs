@@ -10,6 +10,7 @@ use std::time::Duration;
 use futures::stream::try_unfold;
 use hyper::body::Bytes;
 use hyper::header::ACCEPT;
+use hyper::http::request::Parts;
 use rejoin::core::row::Kind as ObjectKind;
 use rejoin::net::replica::News;
 use rejoin::{Changed, Cursor, Error, Feed, Scope, SnapshotPages, Space, Step};
@@ -31,7 +32,7 @@ const HEARTBEAT: Duration = Duration::from_secs(15);
 const PACE: Duration = Duration::from_millis(50);
 
 pub(super) async fn feed(space: Space, call: Call) -> Result<Reply, Problem> {
-    let Call { client, parameters, headers, .. } = call;
+    let Call { client, parameters, head: Parts { headers, .. }, .. } = call;
     let is_live =
         headers.get_all(ACCEPT).iter().any(|kinds| kinds.to_str().is_ok_and(|it| it.contains(EVENTS)));
     // A client that reconnects repeats its first URL, so the header wins.

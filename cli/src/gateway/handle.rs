@@ -1,19 +1,21 @@
 //! The steps of a request: find its route, check its token and rights, find its space, and run it.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 use rejoin::{Node, Space};
+use rejoin_fleet::Fleet;
 use tokio::sync::Mutex;
 
-use super::call::{Call, check_path, long_read};
+use super::call::{Call, long_read};
 use super::clients::Clients;
-use super::parameters::Parameters;
+use super::forward::{self, Routed};
 use super::problem::{Kind, Problem};
 use super::reply::{self, Reply};
 use super::routes::{Action, OPENAPI, OfSpace, Route};
-use super::{feed, reads, spaces, writes};
+use super::{claims, feed, reads, spaces, tables, writes};
 use crate::observe;
 
 /// How long a check of readiness is reused. It needs no token, so it must stay cheap.
@@ -44,21 +46,7 @@ impl Handler {
             Err(problem) if problem.kind == Kind::TooManyRequests => return problem.into(),
             Err(problem) => return reply::closing(problem.into()),
         };
-        let (head, body) = request.into_parts();
-        let run = async {
-            if Some(client.grant.may) < route.needs {
-                let words =
-                    "this token lacks the right: `rejoin access add --may` sets the rights of a new one";
-                return Err(Problem::new(Kind::NotAllowed, words));
-            }
-            let parameters = Parameters::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
-            let names = route.names(head.uri.path())?;
-            self.run(
-                route.action,
-                Call { client: client.clone(), names, parameters, headers: head.headers, body },
-            )
-            .await
-        };
+        let run = async { self.run(route.action, Call::new(Arc::clone(&client), route, request)?).await };
         let reply = run.await.unwrap_or_else(Reply::from);
         let (status, millis) = (reply.status().as_u16(), start.elapsed().as_millis());
         tracing::debug!(access = client.grant.name, %method, route = route.pattern, status, millis, "an HTTP request");
@@ -69,9 +57,19 @@ impl Handler {
         match action {
             Action::ListSpaces => spaces::list(&self.node, call).await,
             Action::AddSpace => spaces::add(&self.node, call).await,
+            Action::ReadClaim => claims::read(&self.node, call).await,
+            Action::Claim => claims::claim(&self.node, call).await,
+            Action::Release => claims::release(&self.node, call).await,
             Action::In(action) => {
-                let space = spaces::find(&self.node, &call.client.grant, &call.names.space)?;
-                check_path(&call.names.path)?;
+                let fleet = Fleet::of(&self.node);
+                let id = spaces::find(&self.node, fleet.as_ref(), &call.client.grant, &call.names.space)?;
+                let space = match &fleet {
+                    None => self.node.space_by_id(&id)?,
+                    Some(fleet) => match forward::route(&self.node, fleet, id, &mut call).await? {
+                        Routed::Here(space) => space,
+                        Routed::Elsewhere(reply) => return Ok(reply),
+                    },
+                };
                 call.catch_up(&space).await?;
                 in_space(action, space, call).await
             }
@@ -112,6 +110,11 @@ async fn in_space(action: OfSpace, space: Space, call: Call) -> Result<Reply, Pr
         OfSpace::Delete => writes::delete(&space, call).await,
         OfSpace::Add => writes::add(&space, call).await,
         OfSpace::Batch => writes::batch(&space, call).await,
+        OfSpace::GetRecord => tables::get(&space, call).await,
+        OfSpace::Insert | OfSpace::Patch => tables::write(&space, call, action == OfSpace::Patch).await,
+        OfSpace::Remove => tables::delete(&space, call).await,
+        OfSpace::Select => tables::select(&space, call).await,
+        OfSpace::Fenced => reads::fenced(&space, call).await,
         OfSpace::Feed => feed::feed(space, call).await,
         OfSpace::Status => spaces::status(&space).await,
     }

@@ -7,7 +7,7 @@ use percent_encoding::percent_decode_str;
 use super::problem::{Kind, Problem};
 
 /// The names that may be given several times.
-const REPEATABLE: [&str; 2] = ["by", "equal"];
+const REPEATABLE: [&str; 3] = ["by", "equal", "where"];
 
 pub(super) struct Parameters(Vec<(String, String)>);
 

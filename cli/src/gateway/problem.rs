@@ -24,12 +24,17 @@ pub(super) enum Kind {
     WrongMethod,
     TooSlow,
     Conflict,
+    Taken,
+    Lost,
     TooLarge,
+    Misdirected,
     InvalidData,
     KeyReused,
     TooManyRequests,
     TooManyStreams,
+    NoGroup,
     Unavailable,
+    NoMajority,
     NotSeen,
 }
 
@@ -46,12 +51,17 @@ impl Kind {
             Self::WrongMethod => (405, "wrong-method", "The route has no such method"),
             Self::TooSlow => (408, "too-slow", "The body did not arrive in time"),
             Self::Conflict => (409, "conflict", "The request conflicts with the present state"),
+            Self::Taken => (409, "taken", "Another holder has the key"),
+            Self::Lost => (409, "lost", "The holder no longer has the key"),
             Self::TooLarge => (413, "too-large", "The request is too large"),
+            Self::Misdirected => (421, "misdirected", "A forwarded request is not forwarded again"),
             Self::InvalidData => (422, "invalid-data", "A path, key or value cannot be used"),
             Self::KeyReused => (422, "key-reused", "The idempotency key was used for another request"),
             Self::TooManyRequests => (429, "too-many-requests", "The bearer token has too many requests"),
             Self::TooManyStreams => (429, "too-many-streams", "The bearer token has too many open streams"),
+            Self::NoGroup => (501, "no-group", "The hub grants no claims"),
             Self::Unavailable => (503, "unavailable", "The hub cannot do this now"),
+            Self::NoMajority => (503, "no-majority", "No majority of the hubs answered"),
             Self::NotSeen => (504, "not-seen", "The awaited changes did not arrive in time"),
         }
     }
@@ -77,6 +87,11 @@ impl Problem {
     pub(super) fn of_hub(cause: impl std::fmt::Display) -> Self {
         tracing::warn!(%cause, "an HTTP request failed");
         Self::new(Kind::Unavailable, "the hub failed: retry later; its operator can run `rejoin doctor`")
+    }
+
+    pub(super) fn with_member(mut self, name: &str, value: Value) -> Self {
+        self.body[name] = value;
+        self
     }
 
     pub(super) fn with_header(self, name: HeaderName, value: String) -> Self {

@@ -13,23 +13,41 @@ use super::clients::Room;
 use super::parameters::Parameters;
 use super::problem::{Kind, Problem};
 use super::reply::{self, Reply};
+use super::routes::Names;
 use crate::access::Right;
 use crate::commands::{self, Pair};
 
 /// A page ends when its JSON is this long.
-const PAGE_BYTES: usize = 256 * 1024;
+pub(super) const PAGE_BYTES: usize = 256 * 1024;
 /// Entries of an index that are read at a time.
 const STEP: usize = 16;
 
 pub(super) async fn get(space: &Space, call: Call) -> Result<Reply, Problem> {
     let (path, room) = (&call.names.path, call.client.room(PAGE_ROOM).await);
     let key = commands::map_key(space, path, &call.names.key)?;
-    let missing =
-        || Problem::new(Kind::NoSuchKey, format!("the map `{path}` has no key `{}`", call.names.key));
     match space.map::<Value, Value>(path).get(&key)? {
         Some(value) => answer(space, room, reply::line(&Pair { key, value })).await,
-        None => Ok(reply::with_token(missing().into(), &token_of_read(space).await?)),
+        None => missing(space, &call).await,
     }
+}
+
+pub(super) async fn fenced(space: &Space, call: Call) -> Result<Reply, Problem> {
+    let room = call.client.room(PAGE_ROOM).await;
+    match space.fenced::<Value>(&call.names.path).get()? {
+        Some((token, value)) => {
+            answer(space, room, reply::line(&json!({ "token": token, "value": value }))).await
+        }
+        None => missing(space, &call).await,
+    }
+}
+
+/// That a key is missing is a result too, so it has a consistency token.
+pub(super) async fn missing(space: &Space, call: &Call) -> Result<Reply, Problem> {
+    let words = match &call.names {
+        Names { path, key, .. } if key.is_empty() => format!("`{path}` has no value"),
+        Names { path, key, .. } => format!("`{path}` has no key `{key}`"),
+    };
+    Ok(reply::with_token(Problem::new(Kind::NoSuchKey, words).into(), &token_of_read(space).await?))
 }
 
 pub(super) async fn count(space: &Space, call: Call) -> Result<Reply, Problem> {
@@ -115,7 +133,7 @@ fn narrowed(mut query: Query<Value, Value>, parameters: &Parameters) -> Result<Q
     Ok(if parameters.flag("back")? { query.backwards() } else { query })
 }
 
-async fn answer(space: &Space, room: Room, text: String) -> Result<Reply, Problem> {
+pub(super) async fn answer(space: &Space, room: Room, text: String) -> Result<Reply, Problem> {
     let reply = reply::whole(reply::JSON, room.fill(text));
     Ok(reply::with_token(reply, &token_of_read(space).await?))
 }

@@ -13,7 +13,8 @@ use serde::Serialize;
 
 pub(super) const JSON: &str = "application/json";
 
-pub(super) type Reply = Response<UnsyncBoxBody<Bytes, io::Error>>;
+pub(super) type Reply = Response<Body>;
+type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// JSON with a line break, so that the shell's prompt starts a new line after `curl`.
 pub(super) fn line(value: &impl Serialize) -> String {
@@ -33,11 +34,14 @@ pub(super) fn streamed(
     kind: &'static str,
     pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
 ) -> Reply {
-    let mut reply =
-        with_headers(kind, Response::new(StreamBody::new(pieces.map_ok(Frame::data)).boxed_unsync()));
+    let mut reply = with_headers(kind, Response::new(body_of(pieces)));
     // nginx would otherwise hold events back.
     reply.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     reply
+}
+
+pub(super) fn body_of(pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static) -> Body {
+    StreamBody::new(pieces.map_ok(Frame::data)).boxed_unsync()
 }
 
 fn with_headers(kind: &'static str, mut reply: Reply) -> Reply {

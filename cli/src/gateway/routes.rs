@@ -18,6 +18,9 @@ pub(super) enum Action {
     Describe,
     ListSpaces,
     AddSpace,
+    ReadClaim,
+    Claim,
+    Release,
     In(OfSpace),
 }
 
@@ -28,6 +31,12 @@ pub(super) enum OfSpace {
     Put,
     Delete,
     List,
+    GetRecord,
+    Insert,
+    Patch,
+    Remove,
+    Select,
+    Fenced,
     Count,
     Add,
     Batch,
@@ -53,24 +62,33 @@ const QUERY: &[&str] = &["by", "equal", "from", "to", "starting", "back"];
 
 #[rustfmt::skip]
 const ROUTES: &[Route] = {
-    use Action::{AddSpace, Alive, Describe, In, ListSpaces, Ready};
-    use OfSpace::{Add, Batch, Count, Delete, Feed, Get, List, Put, Query, Status};
+    use Action::{AddSpace, Alive, Claim, Describe, In, ListSpaces, ReadClaim, Ready, Release};
+    use OfSpace::{Add, Batch, Count, Delete, Feed, Fenced, Get, GetRecord, Insert, List, Patch, Put, Query, Remove, Select, Status};
     &[
-        route("GET",    "/v1/spaces/{space}/maps/{path}/{key}", Some(Read),  In(Get),    &[READING]),
-        route("PUT",    "/v1/spaces/{space}/maps/{path}/{key}", Some(Write), In(Put),    &[WRITING, &["ttl", "force"]]),
-        route("DELETE", "/v1/spaces/{space}/maps/{path}/{key}", Some(Write), In(Delete), &[WRITING]),
-        route("GET",    "/v1/spaces/{space}/maps/{path}",       Some(Read),  In(List),   &[READING, PAGING, &["starting"]]),
-        route("GET",    "/v1/spaces/{space}/counters/{path}",   Some(Read),  In(Count),  &[READING]),
-        route("POST",   "/v1/spaces/{space}/counters/{path}",   Some(Write), In(Add),    &[WRITING]),
-        route("POST",   "/v1/spaces/{space}/batch",             Some(Write), In(Batch),  &[WRITING, &["force"]]),
-        route("GET",    "/v1/spaces/{space}/query/{path}",      Some(Read),  In(Query),  &[READING, PAGING, QUERY]),
-        route("GET",    "/v1/spaces/{space}/feed",              Some(Read),  In(Feed),   &[READING, &["since", "under"]]),
-        route("GET",    "/v1/spaces/{space}/status",            Some(Read),  In(Status), &[READING]),
-        route("GET",    "/v1/spaces",                           Some(Read),  ListSpaces, &[PAGING]),
-        route("POST",   "/v1/spaces",                           Some(Admin), AddSpace,   &[]),
-        route("GET",    "/v1/openapi.json",                     None,        Describe,   &[]),
-        route("GET",    "/healthz",                             None,        Alive,      &[]),
-        route("GET",    "/readyz",                              None,        Ready,      &[]),
+        route("GET",    "/v1/spaces/{space}/maps/{path}/{key}",   Some(Read),  In(Get),       &[READING]),
+        route("PUT",    "/v1/spaces/{space}/maps/{path}/{key}",   Some(Write), In(Put),       &[WRITING, &["ttl", "force"]]),
+        route("DELETE", "/v1/spaces/{space}/maps/{path}/{key}",   Some(Write), In(Delete),    &[WRITING]),
+        route("GET",    "/v1/spaces/{space}/maps/{path}",         Some(Read),  In(List),      &[READING, PAGING, &["starting"]]),
+        route("GET",    "/v1/spaces/{space}/tables/{path}/{key}", Some(Read),  In(GetRecord), &[READING]),
+        route("PUT",    "/v1/spaces/{space}/tables/{path}/{key}", Some(Write), In(Insert),    &[WRITING, &["force"]]),
+        route("PATCH",  "/v1/spaces/{space}/tables/{path}/{key}", Some(Write), In(Patch),     &[WRITING, &["force"]]),
+        route("DELETE", "/v1/spaces/{space}/tables/{path}/{key}", Some(Write), In(Remove),    &[WRITING]),
+        route("GET",    "/v1/spaces/{space}/tables/{path}",       Some(Read),  In(Select),    &[READING, PAGING, &["where", "sort"]]),
+        route("GET",    "/v1/spaces/{space}/fenced/{path}",       Some(Read),  In(Fenced),    &[READING]),
+        route("GET",    "/v1/spaces/{space}/counters/{path}",     Some(Read),  In(Count),     &[READING]),
+        route("POST",   "/v1/spaces/{space}/counters/{path}",     Some(Write), In(Add),       &[WRITING]),
+        route("POST",   "/v1/spaces/{space}/batch",               Some(Write), In(Batch),     &[WRITING, &["force"]]),
+        route("GET",    "/v1/spaces/{space}/query/{path}",        Some(Read),  In(Query),     &[READING, PAGING, QUERY]),
+        route("GET",    "/v1/spaces/{space}/feed",                Some(Read),  In(Feed),      &[READING, &["since", "under"]]),
+        route("GET",    "/v1/spaces/{space}/status",              Some(Read),  In(Status),    &[READING]),
+        route("GET",    "/v1/spaces",                             Some(Read),  ListSpaces,    &[PAGING]),
+        route("POST",   "/v1/spaces",                             Some(Admin), AddSpace,      &[]),
+        route("GET",    "/v1/claims/{key}",                       Some(Read),  ReadClaim,     &[]),
+        route("PUT",    "/v1/claims/{key}",                       Some(Write), Claim,         &[]),
+        route("DELETE", "/v1/claims/{key}",                       Some(Write), Release,       &[&["holder"]]),
+        route("GET",    "/v1/openapi.json",                       None,        Describe,      &[]),
+        route("GET",    "/healthz",                               None,        Alive,         &[]),
+        route("GET",    "/readyz",                                None,        Ready,         &[]),
     ]
 };
 

@@ -2,9 +2,13 @@
 //!
 //! The id of an open space is enough to join it. So only an admin ever gets an id.
 
+use std::time::Duration;
+
 use hyper::StatusCode;
 use rejoin::core::SpaceId;
+use rejoin::core::id::parse_hex;
 use rejoin::{Error, Node, Space, Ticket};
+use rejoin_fleet::Fleet;
 use serde::Deserialize;
 use serde_json::json;
 
@@ -13,24 +17,41 @@ use super::problem::{Kind, Problem};
 use super::reply::{self, Reply};
 use crate::access::Grant;
 use crate::commands;
+use crate::failure::Failure;
+
+/// How long the holders of a new space may take to fetch it, before its creation is answered.
+const HAND_OVER: Duration = Duration::from_secs(10);
 
 /// Finds the space that a token means by a name. It tells a token nothing about spaces that it may not use.
-pub(super) fn find(node: &Node, grant: &Grant, name: &str) -> Result<Space, Problem> {
-    let Some(spaces) = &grant.spaces else {
-        let id = || serde_json::from_value::<SpaceId>(name.into()).ok();
-        return Ok(id().map_or_else(|| node.space_named(name), |id| node.space_by_id(&id))?);
+pub(super) fn find(
+    node: &Node,
+    fleet: Option<&Fleet>,
+    grant: &Grant,
+    name: &str,
+) -> Result<SpaceId, Problem> {
+    let refused = |words| Problem::new(Kind::NotAllowed, words);
+    let id = match &grant.spaces {
+        Some(spaces) => *spaces
+            .get(name)
+            .ok_or_else(|| refused("this token may not use this space: `GET /v1/spaces` lists its spaces"))?,
+        None => parse_hex(name)
+            .map_or_else(|| node.space_named(name).map(|space| space.id()), |id| Ok(SpaceId(id)))?,
     };
-    let refused = || {
-        Problem::new(Kind::NotAllowed, "this token may not use this space: `GET /v1/spaces` lists its spaces")
-    };
-    Ok(node.space_by_id(spaces.get(name).ok_or_else(refused)?)?)
+    if fleet.is_some_and(|fleet| fleet.directory().id() == id) {
+        return Err(refused("this space holds the secrets of the fleet, so no token may use it"));
+    }
+    Ok(id)
 }
 
 pub(super) async fn list(node: &Node, call: Call) -> Result<Reply, Problem> {
     let (limit, after) = (call.parameters.limit()?, call.parameters.text("page").unwrap_or_default());
     let mut names: Vec<String> = match &call.client.grant.spaces {
         Some(spaces) => spaces.keys().cloned().collect(),
-        None => long_read(|| node.list_spaces().into_iter().map(|space| space.name).collect()).await,
+        None => {
+            let hidden = Fleet::of(node).map(|fleet| fleet.directory().id());
+            let listed = long_read(|| node.list_spaces()).await;
+            listed.into_iter().filter(|space| Some(space.id) != hidden).map(|space| space.name).collect()
+        }
     };
     names.retain(|name| name.as_str() > after);
     let next = names.get(limit).map(|_| &names[limit - 1]);
@@ -57,9 +78,8 @@ pub(super) async fn add(node: &Node, mut call: Call) -> Result<Reply, Problem> {
     let (space, ticket) = match call.body().await?.object()? {
         Asked::New { name, closed } => {
             let space = if closed { node.create_closed(&name).await } else { node.create(&name).await }?;
-            let ticket = commands::invite(node, &space, None, None)
-                .await
-                .map_err(|failure| Problem::of_hub(failure.words))?;
+            let ticket =
+                first_ticket(node, &space).await.map_err(|failure| Problem::of_hub(failure.words))?;
             (space, Some(ticket))
         }
         Asked::Join { ticket, name } => {
@@ -74,6 +94,15 @@ pub(super) async fn add(node: &Node, mut call: Call) -> Result<Reply, Problem> {
         reply::json(&json!({ "name": space.name(), "id": space.id().to_string(), "ticket": ticket }));
     *reply.status_mut() = StatusCode::CREATED;
     Ok(reply)
+}
+
+/// In a fleet, this waits for the holders, so that the client can use the space on any hub.
+async fn first_ticket(node: &Node, space: &Space) -> Result<String, Failure> {
+    if let Some(fleet) = Fleet::of(node) {
+        // If that fails, the hub keeps the space and tries again by itself.
+        let _ = tokio::time::timeout(HAND_OVER, fleet.hand_over(space)).await;
+    }
+    commands::invite(node, space, None, None).await
 }
 
 pub(super) async fn status(space: &Space) -> Result<Reply, Problem> {

@@ -73,7 +73,7 @@ pub(super) async fn batch(space: &Space, mut call: Call) -> Result<Reply, Proble
 }
 
 /// How a request wants its write to be done.
-struct Terms {
+pub(super) struct Terms {
     /// The idempotency key, and a description of the write that is equal for each retry.
     once: Option<(String, String)>,
     force: bool,
@@ -82,7 +82,7 @@ struct Terms {
 }
 
 /// A write that is on this hub's disk.
-struct Written {
+pub(super) struct Written {
     token: rejoin::Token,
     /// `None` without an idempotency key.
     done_before: Option<bool>,
@@ -91,8 +91,8 @@ struct Written {
 }
 
 impl Terms {
-    fn of(call: &Call, describe: impl FnOnce() -> String) -> Result<Self, Problem> {
-        let key = call.headers.get("idempotency-key").map(|header| {
+    pub(super) fn of(call: &Call, describe: impl FnOnce() -> String) -> Result<Self, Problem> {
+        let key = call.head.headers.get("idempotency-key").map(|header| {
             // The standard form has quotes, and most clients leave them out.
             let key = header.to_str().ok().filter(|key| (1..=KEY_BYTES).contains(&key.len()));
             let key =
@@ -109,7 +109,11 @@ impl Terms {
         })
     }
 
-    async fn write(self, space: &Space, act: impl FnOnce(&mut Batch<'_, '_>)) -> Result<Written, Error> {
+    pub(super) async fn write(
+        self,
+        space: &Space,
+        act: impl FnOnce(&mut Batch<'_, '_>),
+    ) -> Result<Written, Error> {
         if self.confirm == Some(Quorum::Majority) && space.voters()?.is_empty() {
             return Err(Error::NoVoters);
         }
@@ -145,7 +149,7 @@ impl Terms {
 }
 
 impl Written {
-    fn reply(self, mut said: Json) -> Reply {
+    pub(super) fn reply(self, mut said: Json) -> Reply {
         if let Some(done_before) = self.done_before {
             said["done_before"] = done_before.into();
         }

@@ -88,7 +88,7 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
         Command::ForgetOnce { .. } => Render::Field("forgotten"),
         Command::Access(Access::Add(_)) => Render::Field("bearer"),
         Command::Access(Access::Ls) => {
-            Render::Table(&["name", "may", "spaces", "rate", "streams", "expires"])
+            Render::Table(&["name", "may", "spaces", "rate", "streams", "expires", "claims"])
         }
         Command::Access(Access::Rm { .. }) => Render::Field("name"),
         Command::Peers => Render::Peers,

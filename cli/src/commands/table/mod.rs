@@ -21,14 +21,15 @@ use crate::failure::Failure;
 use crate::phrases::count;
 use crate::request::Request;
 pub(super) use csv::export as export_csv;
+pub(crate) use words::narrow;
 pub(super) use write::{Change, edits_at, path_of};
 
 /// A row of a table, as commands print it and as `import` reads it.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Keyed {
-    pub(super) key: Value,
-    pub(super) record: Value,
+pub(crate) struct Keyed {
+    pub(crate) key: Value,
+    pub(crate) record: Value,
 }
 
 /// The table that a command names.

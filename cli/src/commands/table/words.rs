@@ -92,7 +92,7 @@ pub(super) fn record(words: &[String], as_text: bool) -> Result<Fields, Failure>
 }
 
 /// Adds a condition to a query. Also returns its field.
-pub(super) fn narrow(query: Query, condition: &str, as_text: bool) -> Result<(Query, &str), Failure> {
+pub(crate) fn narrow(query: Query, condition: &str, as_text: bool) -> Result<(Query, &str), Failure> {
     let found = condition.char_indices().find_map(|(at, _)| {
         let (operator, narrow) =
             OPERATORS.iter().find(|(operator, _)| condition[at..].starts_with(operator))?;

@@ -19,7 +19,7 @@ fn clients_and_commands_see_the_same_data() {
     client.get(entry).problem(404, "no-such-key", "--help");
 
     home.ask("counter add board/likes 2");
-    assert_eq!(client.send("POST counters/likes", r#"{"add": 3}"#).ok(), json!({ "value": 5 }));
+    assert_eq!(client.send("POST counters/likes", r#"{"add": 3.0}"#).ok(), json!({ "value": 5 }));
     let batch = r#"[{"counter": "likes", "add": -1}, {"map": "m", "put": 17, "value": "x"}]"#;
     assert_eq!(client.send("POST batch", batch).ok(), json!({ "acts": 2 }));
     assert_eq!(client.get("counters/likes").ok(), json!({ "value": 4 }));
@@ -53,6 +53,7 @@ fn a_wrong_request_names_its_mistake_and_writes_nothing() {
         ("PUT maps/todo/home/b", "1", 404, "no-such-route", "%2F"),
         ("POST maps/m/b", "1", 405, "wrong-method", "GET, PUT, DELETE"),
         ("POST counters/m", r#"{"add": 1}"#, 409, "conflict", "`m` is a map"),
+        ("POST counters/n", r#"{"add": 1.5}"#, 400, "bad-request", "1.5"),
         ("POST counters/n", "[1]", 400, "bad-request", "object"),
         ("POST batch", half, 409, "conflict", "`m` is a map"),
         ("POST batch", r#"[{"map": "m", "putt": 1}]"#, 422, "invalid-data", "`putt`"),
@@ -72,8 +73,14 @@ fn pages(client: &Client, path: &str, mut between: impl FnMut(&Value)) -> Vec<Ve
     let (mut pages, mut url) = (Vec::new(), path.to_owned());
     loop {
         let page = client.get(&url).ok();
-        let keys: Vec<Value> =
-            page["entries"].as_array().expect("a list").iter().map(|it| it["key"].clone()).collect();
+        let keys: Vec<Value> = page
+            .get("records")
+            .unwrap_or(&page["entries"])
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|it| it["key"].clone())
+            .collect();
         keys.last().into_iter().for_each(&mut between);
         pages.push(keys);
         let Some(next) = page["next"].as_str() else { return pages };
@@ -132,4 +139,32 @@ fn an_admin_creates_and_joins_spaces() {
         json!({ "spaces": [{ "name": "theirs" }], "next": null })
     );
     admin.get("/v1/spaces/none/status").problem(404, "no-such-space", "does not have");
+}
+
+#[test]
+fn records_are_patched_and_selected_in_pages() {
+    let Hub { client, home, .. } = &Hub::open();
+    for n in 0..12 {
+        let record =
+            json!({ "due": n * 5 % 12, "done": false, "note": "x".repeat(if n < 6 { 100_000 } else { 1 }) });
+        client.send(&format!("PUT tables/tasks/t{n}"), &record.to_string()).ok();
+    }
+    client.once("k", "PATCH tables/tasks/t12", "{}").problem(404, "no-such-key", "t12");
+    client.once("k", "PATCH tables/tasks/t7", r#"{"done": true}"#).ok();
+    let patched = json!({ "key": "t7", "record": { "due": 11, "done": true, "note": "x" } });
+    assert_eq!(
+        (client.get("tables/tasks/t7").ok(), home.ask("table get board/tasks t7")),
+        (patched.clone(), patched)
+    );
+    client.send("DELETE tables/tasks/t8", "").ok();
+    client.send("PUT tables/tasks/t8", "1").problem(422, "invalid-data", "");
+
+    // No page holds three long notes.
+    let wanted = [&["t2", "t9", "t4", "t11", "t6"][..], &["t1", "t3", "t10"], &["t5", "t0"]];
+    let open = "tables/tasks?where=done%3Dfalse&sort=-due&limit=6";
+    assert_eq!(pages(client, open, |_| {}), wanted);
+    home.ask("table index board/tasks done,-due");
+    assert_eq!(pages(client, open, |_| {}), wanted);
+    assert_eq!(pages(client, "tables/tasks?where=due%3C3&limit=2", |_| {}), [&["t0", "t10"][..], &["t5"]]);
+    client.get("tables/tasks?where=dew%3D1").problem(422, "invalid-data", "due");
 }

@@ -1,10 +1,11 @@
 //! What a response promises: idempotency keys, kills, consistency tokens and confirmations.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::mpsc::sync_channel;
 use std::thread;
 
 use rejoin_testkit::sample_or;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::client::{Client, Hub};
 use crate::support::{Home, Random, wait_for};
@@ -74,6 +75,25 @@ fn writes_with_keys_count_once_across_kills() {
         assert_eq!(values, (0..=next).collect::<Vec<_>>());
         assert_eq!(hub.client.get(&format!("counters/n{writer}")).ok()["value"], next + 1);
     }
+}
+
+/// The batch is large, so that the retry arrives while the first attempt is on its way to the disk.
+#[test]
+fn a_retry_is_not_answered_before_its_first_attempt_is_saved() {
+    let Hub { serving, home, client } = Hub::open();
+    let acts: Value = (0..2000).map(|n| json!({ "counter": format!("n{n}"), "add": 1 })).collect();
+    let (acts, (answered, answers)) = (acts.to_string(), sync_channel(2));
+    thread::scope(|scope| {
+        for _ in 0..2 {
+            scope.spawn(|| {
+                answered.send(client.attempt("POST batch", &["Idempotency-Key: k"], &acts)).is_ok()
+            });
+        }
+        let first = answers.recv().expect("two are sent");
+        serving.process.kill();
+        first.expect("a response").ok();
+    });
+    assert_eq!(home.ask("counter get board/n1999")["value"], 1);
 }
 
 #[test]
