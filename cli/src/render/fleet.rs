@@ -12,7 +12,8 @@ pub(super) fn verdict(status: &Value) -> Vec<String> {
     for hub in hubs {
         let (name, trouble) = (plain(&hub["name"]), plain(&hub["trouble"]));
         if hub["up"] == false {
-            lines.push(format!("{name} is down: {trouble}. If it is lost, run `rejoin fleet remove {name}`"));
+            lines
+                .push(format!("{name} is down ({trouble}). If it is lost, run `rejoin fleet remove {name}`"));
         } else if !hub["trouble"].is_null() {
             lines.push(format!("{name} is stuck: {trouble}"));
         } else if hub["state"] == "draining" && hub["spaces"] == 0 {
