@@ -304,7 +304,8 @@ impl Bridge {
                 }
                 Command::Keep { address } => self.0.carrier.keep(&address),
                 // The host has room for every peer, and already has all messages.
-                Command::Know { .. } | Command::Linger => {}
+                Command::Know { peer: _peer } => {}
+                Command::Linger => {}
                 Command::Publish { space, frame } => {
                     let topic = topic(&space);
                     self.0.state().note(&message_id(&topic, &frame));

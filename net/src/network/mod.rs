@@ -103,7 +103,6 @@ pub(crate) enum Command {
     Keep {
         address: Multiaddr,
     },
-    #[cfg_attr(not(feature = "libp2p"), allow(dead_code, reason = "only libp2p has places"))]
     Know {
         peer: PeerId,
     },
