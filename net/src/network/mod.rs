@@ -92,37 +92,15 @@ pub struct Kept {
 
 /// A request to the carrier.
 pub(crate) enum Command {
-    Listen {
-        address: Multiaddr,
-        answer: Answer<()>,
-    },
-    Dial {
-        address: Multiaddr,
-        answer: Answer<PeerId>,
-    },
-    Keep {
-        address: Multiaddr,
-    },
-    Know {
-        peer: PeerId,
-    },
+    Listen { address: Multiaddr, answer: Answer<()> },
+    Dial { address: Multiaddr, answer: Answer<PeerId> },
+    Keep { address: Multiaddr },
+    Know { peer: PeerId },
     Linger,
-    Publish {
-        space: SpaceId,
-        frame: Vec<u8>,
-    },
-    Judge {
-        message: MessageId,
-        from: PeerId,
-        verdict: Verdict,
-    },
-    Pause {
-        paused: bool,
-        answer: Answer<()>,
-    },
-    Close {
-        answer: oneshot::Sender<()>,
-    },
+    Publish { space: SpaceId, frame: Vec<u8> },
+    Judge { message: MessageId, from: PeerId, verdict: Verdict },
+    Pause { paused: bool, answer: Answer<()> },
+    Close { answer: oneshot::Sender<()> },
 }
 
 pub(crate) type Answer<T> = oneshot::Sender<Result<T, NetworkError>>;
