@@ -117,8 +117,10 @@ pub(crate) struct Link {
     seat: Seat,
     hub: Hub,
     /// The last call with entries or a heartbeat, until Raft has taken its answer.
-    appending: Option<(Appended, JoinHandle<Result<AppendEntriesResponse<Seat>, CallError>>)>,
+    appending: Option<(Appended, AppendCall)>,
 }
+
+type AppendCall = JoinHandle<Result<AppendEntriesResponse<Seat>, CallError>>;
 
 /// What the answer to an append depends on: the leader, the entry before, and the last entry.
 type Appended = (Vote<Seat>, Option<LogId<Seat>>, Option<LogId<Seat>>);

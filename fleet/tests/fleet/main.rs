@@ -1,5 +1,10 @@
 //! Tests of fleets: the placement function, a model of the rule for dropping a copy, and real hubs on loopback.
 
+#![expect(
+    clippy::disallowed_methods,
+    reason = "the tests wait on their own threads, outside the hubs' runtimes"
+)]
+
 mod hubs;
 mod model;
 mod placement;

@@ -18,6 +18,9 @@ use crate::{Error, Result, Snapshot, Watch};
 /// Most results that are read while writers wait. Longer reads use a snapshot.
 const SHORT: usize = 1024;
 
+/// A key and its record, after their place in the order.
+type Placed<T, K> = (Vec<u8>, (K, T));
+
 /// A query on a table. It reads nothing until you ask for its results.
 ///
 /// A record must meet all conditions. Use the field names that serde writes, and join nested names with `/`. A missing field counts as
@@ -225,8 +228,8 @@ impl<T: DeserializeOwned + 'static, K: DeserializeOwned + 'static> TableQuery<T,
         })
     }
 
-    /// The readable results with their places.
-    fn find(&self, rows: &Rows<'_>, after: Option<&[u8]>, most: usize) -> Result<Vec<(Vec<u8>, (K, T))>> {
+    /// The readable results.
+    fn find(&self, rows: &Rows<'_>, after: Option<&[u8]>, most: usize) -> Result<Vec<Placed<T, K>>> {
         let (decoder, mut skipped) = (self.table.0.decoder()?, Readable::<()>::new());
         let found = self.selection.run(rows, self.table.0.view()?, (after, most), &mut |_, it| {
             decoder.pair(&it.key, &it.record).map_err(|record| skipped.push(Err(record))).ok()
