@@ -12,6 +12,8 @@ use serde_json::{Value as Json, json};
 use super::{Pair, Task, task};
 use crate::{alone, refused};
 
+type Records = Vec<(String, Json)>;
+
 const NAMES: [&str; 3] = ["a", "b", "n/c"];
 const SORTS: [&str; 6] = ["a", "-a", "b", "-b", "n/c", "-n/c"];
 const INDEXES: [&[&str]; 6] =
@@ -72,7 +74,7 @@ fn field(record: &Json, name: &str) -> Json {
 }
 
 /// A query, and its results without a limit as a plain filter and sort of all records give them.
-fn draw(table: &Table<Json>, random: &mut StdRng) -> Result<(TableQuery<Json>, Vec<(String, Json)>)> {
+fn draw(table: &Table<Json>, random: &mut StdRng) -> Result<(TableQuery<Json>, Records)> {
     let (mut query, mut all) = (table.query(), table.records()?);
     for _ in 0..random.random_range(0..3) {
         let (name, given, choice) =

@@ -56,7 +56,11 @@ async fn a_batch_and_its_undo_see_their_own_references() -> Result<()> {
         Ok(())
     });
     refused(too_early.await, "holds it");
-    board.batch(|batch| Ok(insert(batch))).await?;
+    let inserted = board.batch(|batch| {
+        insert(batch);
+        Ok(())
+    });
+    inserted.await?;
     let both = board.batch(|batch| {
         batch.table(&surveys).remove("r1");
         batch.table(&sites).remove(1);
