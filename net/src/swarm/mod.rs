@@ -10,6 +10,7 @@ mod circuits;
 mod connections;
 mod dialer;
 mod door;
+mod lifetime;
 mod listeners;
 mod muxer;
 mod notice;

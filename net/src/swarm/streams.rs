@@ -28,6 +28,7 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, StreamProtocol};
 use tokio::sync::oneshot;
 
+use super::lifetime::Lifetime;
 use super::muxer::{Muxer, muxer};
 use crate::network::Stream;
 
@@ -152,6 +153,7 @@ pub(super) struct Handler {
     ours: Vec<(Muxer, Count)>,
     theirs: Vec<Muxer>,
     is_opening_shared: bool,
+    lifetime: Lifetime,
 }
 
 type Event = ConnectionHandlerEvent<Protocols, Option<Open>, (Purpose, Stream)>;
@@ -212,6 +214,7 @@ impl Handler {
     }
 
     fn stream(&mut self, stream: libp2p::Stream, protocol: &StreamProtocol) -> Stream {
+        let stream = self.lifetime.bind(stream);
         #[cfg(not(target_family = "wasm"))]
         if *protocol == PROTOCOLS[CALL] {
             return Stream::new(stream);
