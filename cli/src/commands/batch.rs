@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::bounded::Whole;
-use super::confirm::settle;
+use super::confirm::settle_once;
 use super::resolve;
 use super::table::{Change, edits_at, path_of};
 use crate::answer::Answer;
@@ -205,7 +205,7 @@ pub(super) async fn batch(
         }
         Ok(is_first)
     });
-    let is_first = settle(commit, receipt, answer).await?;
+    let is_first = settle_once(&space, commit, receipt, answer).await?;
     let mut said = json!({ "acts": if is_first { count } else { 0 } });
     if once.is_some() {
         said["done_before"] = (!is_first).into();

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::authors::Authors;
-use super::confirm::settle;
+use super::confirm::{settle, settle_once};
 use super::resolve::{self, target, value};
 use crate::answer::Answer;
 use crate::arguments::{Counter, Map, Receipt, Register, Set};
@@ -44,7 +44,7 @@ pub(super) async fn counter(
                 }
                 Ok(is_first)
             });
-            said["done_before"] = (!settle(add, receipt, answer).await?).into();
+            said["done_before"] = (!settle_once(&space, add, receipt, answer).await?).into();
         }
         Counter::Add { n, once: None, .. } => settle(counter.add(*n), receipt, answer).await?,
         Counter::Get { .. } => {}

@@ -116,6 +116,16 @@ fn a_majority_without_voters_is_refused_before_any_write() {
     assert_eq!(home.json(&["ls", "board"]), json!([]));
 }
 
+/// Regression: the retry wrote nothing, and so reported success although no other device had the change.
+#[test]
+fn a_retry_under_a_key_waits_for_confirmations_too() {
+    let home = Home::with_space("board");
+    let add = || home.line("counter add board/n 5 --once k1 --confirm 1 --within 1").code;
+    let (first, retry) = (add(), add());
+    assert!(first != 0 && retry == first, "{first}, {retry}");
+    assert_eq!(home.ask("counter get board/n")["value"], 5);
+}
+
 #[test]
 fn a_suspended_node_is_reported() {
     let home = Home::with_space("board");
