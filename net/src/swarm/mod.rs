@@ -10,6 +10,7 @@ mod circuits;
 mod connections;
 mod dialer;
 mod door;
+#[cfg(not(target_family = "wasm"))]
 mod lifetime;
 mod listeners;
 mod muxer;

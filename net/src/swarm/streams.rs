@@ -28,7 +28,6 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, StreamProtocol};
 use tokio::sync::oneshot;
 
-use super::lifetime::Lifetime;
 use super::muxer::{Muxer, muxer};
 use crate::network::Stream;
 
@@ -153,7 +152,9 @@ pub(super) struct Handler {
     ours: Vec<(Muxer, Count)>,
     theirs: Vec<Muxer>,
     is_opening_shared: bool,
-    lifetime: Lifetime,
+    /// Pages do not punch holes, so they close a connection only with its peer.
+    #[cfg(not(target_family = "wasm"))]
+    lifetime: super::lifetime::Lifetime,
 }
 
 type Event = ConnectionHandlerEvent<Protocols, Option<Open>, (Purpose, Stream)>;
@@ -214,6 +215,7 @@ impl Handler {
     }
 
     fn stream(&mut self, stream: libp2p::Stream, protocol: &StreamProtocol) -> Stream {
+        #[cfg(not(target_family = "wasm"))]
         let stream = self.lifetime.bind(stream);
         #[cfg(not(target_family = "wasm"))]
         if *protocol == PROTOCOLS[CALL] {
