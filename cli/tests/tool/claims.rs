@@ -39,11 +39,8 @@ fn a_device_takes_a_lock_and_a_deposed_holder_cannot_write() {
     assert_eq!(hub.line("fenced put board/report 2 new").fine(), "new\n");
     hub.line("fenced put board/report 1 late").refused(ERROR, "has a token above 1");
     hub.piped("batch board", r#"{"fenced": "report", "token": 1, "put": "late"}"#).fine();
-    hub.piped(
-        "import board -",
-        r#"[{"path": "report", "kind": "fenced", "value": {"token": 1, "value": "late"}}]"#,
-    )
-    .fine();
+    let late = r#"[{"path": "report", "kind": "fenced", "value": {"token": 1, "value": "late"}}]"#;
+    assert_eq!(hub.piped("import board -", late).err, "rejoin: 1 row, 0 changed\n");
     assert_eq!(hub.ask("fenced get board/report"), json!({ "token": 2, "value": "new" }));
     hub.piped("batch board", r#"{"fenced": "report", "token": 2, "put": "newer"}"#).fine();
     assert_eq!(hub.line("fenced get board/report").fine(), "newer\n");
