@@ -102,6 +102,8 @@ async fn costs(folder: &Path, is_table: bool) -> Result<()> {
     let copy = bo.join(&ticket).await?;
     bo.pause().await?;
     let sync = async || {
+        // A pause closes connections in the background.
+        tokio::time::sleep(Duration::from_millis(500)).await;
         ada.resume().await?;
         bo.resume().await?;
         let bytes = bo.sync(&copy, &ada.addresses()[0]).await?.bytes;
