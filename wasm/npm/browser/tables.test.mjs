@@ -34,5 +34,6 @@ test("two pages and a node edit different fields of 1,000 tasks apart, and all e
   for (const it of pages) await it.waitForFunction(`globalThis.merged === ${TASKS}`, { timeout: 60_000, polling: 50 });
   const wanted = Object.fromEntries(Array.from({ length: TASKS }, (_, n) => [`t${n}`, { n, title: `Ship ${n}`, done: true, owner: "cy" }]));
   for (const it of pages) assert.deepEqual(await it.evaluate("Object.fromEntries(board.tasks.value)"), wanted);
-  assert.deepEqual(await hub.run("export", "board/tasks"), wanted);
+  const exported = await hub.run("export", "board/tasks");
+  assert.deepEqual(Object.fromEntries(exported.map(({ key, record }) => [key, record])), wanted);
 });
