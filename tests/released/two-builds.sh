@@ -64,7 +64,10 @@ pass_tables() {
         '{"cost":2.5,"done":true,"owner":"ada","tags":{"blue":true,"red":true},"title":"Ship today"}'
     expect "$(new cy table get board/tasks t2)" '{"done":true,"due":{"$time":1798182000000},"title":"Paint"}'
     expect "$(new cy export board)" "$(new ada export board)"
-    expect "$("${old[@]}" ls board | grep ^tasks)" $'tasks\tkind-14\t2'
+    # CI runs this script with two builds of today.
+    local kind=kind-14
+    if "$1" table --help &> /dev/null; then kind=table; fi
+    expect "$("${old[@]}" ls board | grep ^tasks)" "tasks"$'\t'"$kind"$'\t2'
     "${old[@]}" verify
     "${old[@]}" backup "$folder/backup"
     "${old[@]}" verify "$folder/backup"
@@ -86,4 +89,4 @@ transport=tcp/0 meet "$1" "$2" 1 > /dev/null
 transport=udp/0/quic-v1 meet "$2" "$1" 2 > /dev/null
 echo "both builds sync open and closed spaces, as host and as guest"
 transport=tcp/0 program=$2 pass_tables "$1" "${3:-}" > /dev/null
-echo "the released build stores, proves, backs up and passes on tables"
+echo "the first build stores, proves, backs up and passes on tables"
