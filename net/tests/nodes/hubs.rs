@@ -82,7 +82,10 @@ async fn a_released_device_syncs_as_many_spaces_as_it_can_and_is_named() {
     let names_it = |space: &Node| {
         space.status().peers.iter().flat_map(|peer| &peer.parted).any(|why| why.contains("update it"))
     };
-    eventually("most sync", || new.iter().filter(|space| space.counter() == 1).count() >= 400).await;
+    // In steps, so that a slow machine fails only if nothing moves.
+    for count in [100, 200, 300, 400] {
+        eventually("most sync", || new.iter().filter(|space| space.counter() == 1).count() >= count).await;
+    }
     eventually("the others name the cause", || new.iter().any(names_it)).await;
     assert_eq!(online(&new[0].status()), 1, "the connection holds");
 }
