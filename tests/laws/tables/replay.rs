@@ -27,7 +27,9 @@ enum Update {
 impl Arbitrary for Update {
     fn arbitrary(g: &mut Gen) -> Self {
         let number = Value::from(u32::from(u16::arbitrary(g)));
-        let nested = Value::Map(fields([("x", number.clone()), ("y", 1.into())]));
+        // These clocks repeat, so one replica can give two writes one stamp, and the larger value wins. The table compares trimmed
+        // values, and the model whole ones. The field `0` is never patched, so both decide by it.
+        let nested = Value::Map(fields([("0", number.clone()), ("x", number.clone()), ("y", 1.into())]));
         let path = g.choose(&PATHS).unwrap().iter().map(ToString::to_string).collect();
         let value = g
             .choose(&[None, Some(number.clone()), Some(number.clone()), Some(nested.clone())])
@@ -35,8 +37,8 @@ impl Arbitrary for Update {
             .clone();
         match u8::arbitrary(g) % 10 {
             0 => Self::Remove,
-            1 => Self::Insert(fields([("a", number), ("d", nested)])),
-            2 => Self::Insert(fields([("b", number)])),
+            1 => Self::Insert(fields([("0", nested.clone()), ("a", number), ("d", nested)])),
+            2 => Self::Insert(fields([("0", number.clone()), ("b", number)])),
             3 | 4 => Self::Upsert(FieldEdit { path, value }),
             _ => Self::Patch(FieldEdit { path, value }),
         }
