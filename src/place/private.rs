@@ -2,6 +2,8 @@
 
 use std::fs::{DirBuilder, File};
 use std::io::{self, Write};
+#[cfg(unix)]
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
 use rejoin_net::store::owners_file;
@@ -26,9 +28,10 @@ pub(super) fn write(path: &Path, text: &str) -> io::Result<()> {
 pub(super) fn tighten(directory: &Path, own: &[&str]) {
     let entries = |folder: &Path| std::fs::read_dir(folder).into_iter().flatten().flatten();
     for path in own.iter().map(|name| directory.join(name)) {
-        restrict(&path);
-        if !path.is_symlink() {
+        // Others cannot reach the files of a private folder, and a hub may have very many.
+        if mode_if_exposed(&path).is_some() {
             entries(&path).for_each(|entry| restrict(&entry.path()));
+            restrict(&path);
         }
     }
     if entries(directory).all(|entry| own.iter().any(|name| entry.file_name() == *name)) {
@@ -37,13 +40,18 @@ pub(super) fn tighten(directory: &Path, own: &[&str]) {
     }
 }
 
+/// The mode of a file or folder to which group or others have access.
 #[cfg(unix)]
-fn restrict(path: &Path) {
-    use std::os::unix::fs::PermissionsExt;
-    let Ok(facts) = path.symlink_metadata() else { return };
+fn mode_if_exposed(path: &Path) -> Option<u32> {
+    let facts = path.symlink_metadata().ok()?;
     let mode = facts.permissions().mode();
     // The sticky bit marks a shared folder such as /tmp.
-    if !facts.is_symlink() && mode & 0o077 != 0 && mode & 0o1000 == 0 {
+    (!facts.is_symlink() && mode & 0o077 != 0 && mode & 0o1000 == 0).then_some(mode)
+}
+
+#[cfg(unix)]
+fn restrict(path: &Path) {
+    if let Some(mode) = mode_if_exposed(path) {
         // This fails on FAT, on read-only disks and for another user's files. The data is still usable there.
         let _ = std::fs::set_permissions(path, PermissionsExt::from_mode(mode & !0o077));
     }

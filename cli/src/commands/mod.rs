@@ -136,7 +136,7 @@ async fn perform(
             spaces::join(node, &ticket.join(" "), name.as_deref(), (*wait, request.arguments.within), answer)
                 .await?;
         }
-        Command::Spaces => spaces::list(node, answer),
+        Command::Spaces => spaces::list(node, answer)?,
         Command::Leave { space, tell } => spaces::leave(node, space, tell.as_ref(), answer).await?,
         Command::Forget { space, again, even_so } => {
             spaces::forget(node, space, again, *even_so, answer).await?;

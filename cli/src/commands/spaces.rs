@@ -150,7 +150,7 @@ pub(super) async fn forget(
     Ok(())
 }
 
-pub(super) fn list(node: &Node, answer: &mut Answer<'_>) {
+pub(super) fn list(node: &Node, answer: &mut Answer<'_>) -> Result<(), Failure> {
     let mut may_wake = if node.sleeps() { WOKEN_FOR_LIST } else { usize::MAX };
     let describe = |Listed { id, name, mut rows, mut root, is_awake, .. }| {
         let mut error = None;
@@ -169,7 +169,11 @@ pub(super) fn list(node: &Node, answer: &mut Answer<'_>) {
         }
         described
     };
-    answer.say(node.list_spaces().into_iter().map(describe).collect());
+    // As one JSON value, the list would take more memory than the sleeping spaces themselves.
+    answer.rows(|rows| {
+        let _ = node.list_spaces().into_iter().map(describe).try_for_each(|space| rows.push(&space));
+        Ok(())
+    })
 }
 
 pub(super) fn objects(node: &Node, space: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {

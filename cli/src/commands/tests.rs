@@ -13,19 +13,22 @@ use rejoin::net::replica::journal::Journal;
 use serde_json::Value;
 
 use super::*;
-use crate::answer::Said;
+use crate::answer::{Joiner, Said};
 
 /// Runs a command, and returns its output and its result.
 async fn said(node: &Node, words: &[&str]) -> (Vec<Value>, Result<(), Failure>) {
-    let mut all = Vec::new();
+    let (mut all, mut joiner, mut long) = (Vec::new(), Joiner::default(), String::new());
     let mut show = |said| {
-        if let Said::Value(value) = said {
-            all.push(value);
+        match said {
+            Said::Value(value) => all.push(value),
+            Said::Part(part) => long += &joiner.text(part),
+            _ => {}
         }
         true
     };
     let request = Request::parse(words.iter().map(|word| (*word).to_owned()).collect(), None);
     let outcome = run(node, &request.expect("a command"), &mut Answer::new(&mut show)).await;
+    all.extend(serde_json::from_str(&long).ok());
     (all, outcome)
 }
 
@@ -64,7 +67,7 @@ impl Shelf for Host {
 }
 
 /// Regression: one space with a failed store hid all others from `status`, `spaces`, `peers` and `doctor`.
-#[tokio::test]
+#[tokio::test(flavor = "multi_thread")]
 async fn a_space_that_fails_hides_no_other() {
     let host = Host::default();
     let builder =

@@ -7,6 +7,7 @@
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use rejoin::core::SpaceId;
@@ -16,6 +17,7 @@ use rejoin::net::store::{FreshStore, OpenOptions};
 use rejoin::{Builder, Multiaddr, Ticket};
 use rejoin_testkit::setting;
 use serde_json::Value;
+use tokio::time::sleep;
 
 use crate::mesh::{cpu_ms, numbers};
 use crate::node::{Node, free_port};
@@ -23,6 +25,15 @@ use crate::node::{Node, free_port};
 const SERVE: [&str; 2] = ["--listen", "/ip4/127.0.0.1/tcp/0"];
 const ROWS: u32 = 20;
 const PATIENCE: Duration = Duration::from_secs(120);
+
+/// How long the cost of strangers is measured. An ordinary run does not wait.
+fn window() -> Duration {
+    Duration::from_secs(setting("REJOIN_LAB_STRANGER_SECONDS", 0))
+}
+
+fn is_measured() -> bool {
+    !window().is_zero()
+}
 
 async fn make_spaces(data: &Path, real: usize, copies: usize) {
     let node = rejoin::Node::builder(data).offline(true).awake(0).open().await.expect("it opens");
@@ -55,6 +66,10 @@ async fn make_spaces(data: &Path, real: usize, copies: usize) {
         writeln!(index, "{} {text}", &blake3::hash(text.as_bytes()).to_hex()[..16]).expect("written");
     }
     index.flush().expect("written");
+    if is_measured() {
+        // Otherwise the hub's first flushes wait for gigabytes of this set-up.
+        assert!(Command::new("sync").arg("-f").arg(data).status().expect("it runs").success());
+    }
 }
 
 /// A device in this process. One of release 0.1.0 greets without a hint.
@@ -114,16 +129,28 @@ async fn fetch(hub: &Node, address: &Multiaddr, spaces: &[Value], is_released: b
 }
 
 /// Connects strangers that ask for spaces of their own, and returns the hub's use of a core in percent.
-async fn strangers(hub: &Node, address: &Multiaddr, count: usize, is_released: bool) -> f64 {
-    let (begin, cpu, mut nodes) = (Instant::now(), cpu_ms(hub), Vec::new());
+///
+/// The first figure covers the first window. The second covers the fourth to sixth, when the strangers ask less often.
+async fn strangers(hub: &Node, address: &Multiaddr, count: usize, is_released: bool) -> [f64; 2] {
+    let mark = || (Instant::now(), cpu_ms(hub));
+    let since = |(begin, cpu): (Instant, f64)| (cpu_ms(hub) - cpu) / begin.elapsed().as_secs_f64() / 10.0;
+    let (begin, mut nodes) = (mark(), Vec::new());
     for _ in 0..count {
         let node = device(is_released).await.open().await.expect("it opens");
         let own = node.create("own").await.expect("created");
         node.sync(&own, address).await.expect_err("the hub lacks it");
         nodes.push(node);
     }
-    tokio::time::sleep(Duration::from_secs(setting("REJOIN_LAB_STRANGER_SECONDS", 0))).await;
-    (cpu_ms(hub) - cpu) / begin.elapsed().as_secs_f64() / 10.0
+    sleep(window()).await;
+    let first = since(begin);
+    // A greeting with a hint costs too little for a second look.
+    if !is_released {
+        return [first; 2];
+    }
+    sleep(2 * window()).await;
+    let begin = mark();
+    sleep(3 * window()).await;
+    [first, since(begin)]
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -141,14 +168,12 @@ async fn a_hub_opens_only_the_stores_that_are_asked_for() {
     assert_eq!((&status["asleep"]["spaces"], &status["asleep"]["unindexed"]), (&count.into(), &0.into()));
     assert_eq!(metric(port, "rejoin_rows{space=\"all\"}"), real as f64 * f64::from(ROWS));
 
-    let idle = strangers(&hub, &address, 0, false).await;
-    for (many, is_released) in [(20_u8, false), (2, true)] {
-        let each = (strangers(&hub, &address, many.into(), is_released).await - idle) / f64::from(many);
-        report(
-            &hub,
-            &format!("a stranger (released: {is_released}): {each:.3} % of a core beyond {idle:.3} %"),
-        );
-    }
+    let [idle, _] = strangers(&hub, &address, 0, false).await;
+    let each = |used: f64, many: f64| format!("{:.3} % of a core", (used - idle) / many);
+    let [first, _] = strangers(&hub, &address, 20, false).await;
+    report(&hub, &format!("a stranger: {} beyond {idle:.3} %", each(first, 20.0)));
+    let [first, later] = strangers(&hub, &address, 4, true).await.map(|used| each(used, 4.0));
+    report(&hub, &format!("a released stranger: {first} at first, {later} later"));
     let Value::Array(spaces) = hub.json(&["spaces"]) else { panic!("no list") };
     report(&hub, "listed all");
     assert_eq!((spaces.len(), metric(port, "rejoin_wakes_total"), open_stores(&hub)), (count, 0.0, 0));
@@ -170,7 +195,7 @@ async fn wait_until(is_so: impl Fn() -> bool) {
     let deadline = Instant::now() + PATIENCE;
     while !is_so() {
         assert!(Instant::now() < deadline, "it never happened");
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        sleep(Duration::from_millis(100)).await;
     }
 }
 
@@ -204,7 +229,7 @@ async fn more_spaces_than_open_files_are_verified_saved_and_restored() {
     make_spaces(hub.data(), 2, 40).await;
     make_spaces(second.data(), 0, 0).await;
     let limited = |node: &Node, arguments: &[&str]| {
-        let mut shell = std::process::Command::new("sh");
+        let mut shell = Command::new("sh");
         shell.args([
             "-c",
             "ulimit -n 56 && exec \"$@\"",
