@@ -10,6 +10,7 @@ use rejoin::core::store::StoreError;
 use rejoin::net::replica::CLOSED;
 use rejoin::net::store::OpenError as FileError;
 use rejoin::{BackupError, Error};
+use rejoin_forms::Mistake;
 
 pub(crate) const ERROR: u8 = 1;
 pub(crate) const USAGE: u8 = 2;
@@ -51,6 +52,12 @@ impl Failure {
 /// Prints one line on standard error. A closed pipe is ignored.
 pub(crate) fn talk(words: &str) {
     let _ = writeln!(std::io::stderr(), "rejoin: {}", words.replace('\n', " "));
+}
+
+impl From<Mistake> for Failure {
+    fn from(Mistake(why): Mistake) -> Self {
+        Self::other(format!("{why}; nothing was written"))
+    }
 }
 
 impl From<Error> for Failure {

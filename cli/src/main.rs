@@ -12,18 +12,15 @@
 //! | [`serve`] | the running node |
 //! | [`agreeing`] | its part in a group of hubs |
 //! | [`socket`] | commands through a running node |
-//! | [`gateway`] | the data of a running node over HTTP |
 //! | [`commands`] | what each command does to a node, as JSON values |
 //! | [`render`] | those values as text |
 //! | [`pages`] | the list of commands, completions and the manual |
 //! | [`request`], [`answer`] | the input and the output of a command |
 //! | [`arguments`] | the command line and its help |
-//! | [`access`] | the bearer tokens of the gateway |
-//! | [`input`] | input files: encodings, JSON, tables |
-//! | [`observe`] | logs, traces, metrics, health |
+//! | [`input`] | input files: encodings, cells, tables |
+//! | [`observe`] | logs, traces, metrics |
 //! | [`failure`], [`phrases`], [`heap`] | exit codes; text for several modules; the allocator's setup |
 
-mod access;
 mod agreeing;
 mod answer;
 mod arguments;
@@ -31,7 +28,6 @@ mod commands;
 mod dispatch;
 mod doctor;
 mod failure;
-mod gateway;
 #[cfg(unix)]
 mod heap;
 mod input;

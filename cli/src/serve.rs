@@ -11,13 +11,13 @@ use rejoin::net::network::{Capacity, Network};
 use rejoin::net::swarm::Certificate;
 use rejoin::{Builder, Incident, Multiaddr, Node, Quarantined, Space, What};
 use rejoin_demo::StopSignals;
+use rejoin_gateway::Gateway;
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 
 use crate::agreeing::Agreeing;
 use crate::arguments::{self, Serve};
 use crate::failure::{Failure, LOCK_PAUSE, LOCK_RETRIES, talk};
-use crate::gateway::{self, Gateway};
 use crate::observe::{self, Endpoint};
 use crate::phrases;
 use crate::socket::{self, Socket};
@@ -49,10 +49,10 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         Some(address) => Some(Endpoint::open(address).await?),
         None => None,
     };
-    let gateway = Gateway::open(&options.http)?;
+    let gateway = open_gateway(&options.http)?;
     let urls = [
         ("metrics", endpoint.as_ref().map(Endpoint::address)),
-        ("http", gateway.as_ref().map(Gateway::address)),
+        ("http", gateway.as_ref().map(|gateway| format!("http://{}", gateway.address()))),
     ];
     let urls =
         urls.into_iter().filter_map(|(event, url)| Some(json!({ "event": event, "addr": url? }))).collect();
@@ -74,7 +74,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
     let fleet = tokio::spawn(rejoin_fleet::run(node.clone(), arguments::fleet_timing()));
     tokio::select! {
         () = announce(&node, &listens, reader, urls) => {}
-        () = gateway::serve(gateway, &node) => {}
+        () = serve_gateway(gateway, &node) => {}
         () = answer(endpoint, &node) => {}
         () = tell_incidents(&node, &listens, reader) => {}
         () = tell_full(&node, reader) => {}
@@ -100,6 +100,21 @@ async fn open(data: &Path, builder: &Builder) -> Result<Node, Failure> {
         }
     }
     Ok(builder.clone().open().await?)
+}
+
+/// Returns `None` without `--http`.
+fn open_gateway(options: &arguments::Http) -> Result<Option<Gateway>, Failure> {
+    let Some(wanted) = options.http else { return Ok(None) };
+    let cannot = |error| Failure::other(format!("cannot listen on {wanted} for --http: {error}"));
+    let gateway = Gateway::bind(wanted).map_err(cannot)?;
+    Ok(Some(options.http_connections.into_iter().fold(gateway, Gateway::connections)))
+}
+
+async fn serve_gateway(gateway: Option<Gateway>, node: &Node) {
+    match gateway {
+        Some(gateway) => gateway.serve(node).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Serves metrics and health checks, if they are enabled.

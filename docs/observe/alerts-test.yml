@@ -108,3 +108,19 @@ tests:
             exp_annotations:
               summary: "hub is full, and devices wait for their turn"
               do: "Start it with a higher `--connections`, or give it more memory and open files."
+  - name: a fleet that has lost a hub, and one whose hub restarts
+    interval: 1m
+    input_series:
+      - { series: 'rejoin_fleet_missing_copies{job="rejoin", instance="east"}', values: "0x10 3x60 0x10" }
+      - { series: 'rejoin_fleet_missing_copies{job="rejoin", instance="west"}', values: "0x10 4x60 0x10" }
+      - { series: 'rejoin_fleet_missing_copies{job="restarted", instance="north"}', values: "0x40 9x15 0x25" }
+    alert_rule_test:
+      - { eval_time: 35m, alertname: RejoinCopiesMissing, exp_alerts: [] }
+      - eval_time: 50m
+        alertname: RejoinCopiesMissing
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: rejoin }
+            exp_annotations:
+              summary: "The fleet of rejoin lacks 7 copies of spaces"
+              do: "`rejoin fleet status` names the hubs that are down. Start them, or remove a hub that is lost."
+      - { eval_time: 75m, alertname: RejoinCopiesMissing, exp_alerts: [] }

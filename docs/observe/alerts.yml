@@ -58,3 +58,10 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} is full, and devices wait for their turn"
           do: "Start it with a higher `--connections`, or give it more memory and open files."
+      - alert: RejoinCopiesMissing
+        expr: sum by (job) (rejoin_fleet_missing_copies) > 0
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "The fleet of {{ $labels.job }} lacks {{ $value }} copies of spaces"
+          do: "`rejoin fleet status` names the hubs that are down. Start them, or remove a hub that is lost."

@@ -19,7 +19,7 @@
 //! # }
 //! ```
 //!
-//! Each module uses only those before it: `placement`, [`rule`], `error`, `directory`, `protocol`, `hub`, `fleet`, `device`.
+//! Each module uses only those before it: `placement`, [`rule`], `error`, `directory`, `protocol`, `hub`, `fleet`, `ticket`, `device`.
 
 mod device;
 mod directory;
@@ -29,6 +29,7 @@ mod hub;
 mod placement;
 mod protocol;
 pub mod rule;
+mod ticket;
 
 use rejoin::Node;
 use tokio::time::sleep;
@@ -40,6 +41,7 @@ pub use fleet::{Fleet, HubStatus, Status};
 pub use hub::Timing;
 pub use placement::{Place, Placement};
 pub use protocol::Report;
+pub use ticket::ticket;
 
 /// Does a node's part in a fleet, until the future is dropped. Drop it before you close the node.
 ///

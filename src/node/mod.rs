@@ -9,6 +9,8 @@ mod catalog;
 mod closed;
 #[cfg(not(target_family = "wasm"))]
 mod files;
+#[cfg(not(target_family = "wasm"))]
+mod health;
 mod leave;
 #[cfg(not(target_family = "wasm"))]
 mod listing;

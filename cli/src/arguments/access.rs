@@ -3,10 +3,11 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand, value_parser};
+use rejoin_gateway::{Right, is_name};
 
 use super::values::time;
-use crate::access::{Right, is_name};
 
 #[derive(Debug, Args)]
 pub(crate) struct Http {
@@ -46,7 +47,7 @@ pub(crate) struct NewAccess {
     #[arg(long, value_name = "PREFIX")]
     pub(crate) claims: Option<String>,
     /// What it may do. An admin also creates and joins spaces, and needs --all-spaces.
-    #[arg(long, value_name = "RIGHT", default_value = "read")]
+    #[arg(long, value_name = "RIGHT", default_value = "read", value_parser = right())]
     pub(crate) may: Right,
     /// How long it is valid, such as 12h or 90d. Default: until it is removed.
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -57,6 +58,10 @@ pub(crate) struct NewAccess {
     /// Its limit of open event streams.
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = value_parser!(u32).range(0..=1_000_000))]
     pub(crate) streams: u32,
+}
+
+fn right() -> impl TypedValueParser<Value = Right> {
+    PossibleValuesParser::new(["read", "write", "admin"]).try_map(|word| serde_json::from_value(word.into()))
 }
 
 fn name(text: &str) -> Result<String, String> {

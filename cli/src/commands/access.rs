@@ -1,37 +1,27 @@
 //! Creates, lists and removes the bearer tokens of the gateway.
 
-use std::io;
-
 use rejoin::Node;
 use rejoin::core::SpaceId;
 use rejoin::core::id::parse_hex;
+use rejoin_gateway::{Grant, Right, TokenError, Tokens};
 use serde_json::{Value, json};
 
 use super::resolve;
-use crate::access::{Grant, Grants, Right, now_millis};
 use crate::answer::Answer;
 use crate::arguments::{Access, NewAccess};
 use crate::failure::Failure;
 
 pub(super) async fn access(node: &Node, command: &Access, answer: &mut Answer<'_>) -> Result<(), Failure> {
-    let grants = Grants::of(node);
+    let tokens = Tokens::of(node);
     let said = match command {
         Access::Add(asked) => {
-            let mut grant = grant(node, asked)?;
-            let token = grant.issue().map_err(cannot)?;
-            grants.add(&grant).await.map_err(|error| match error.kind() {
-                io::ErrorKind::AlreadyExists => Failure::other(format!(
-                    "there is a token `{0}` already: choose another name, or run `rejoin access rm {0}` first",
-                    grant.name
-                )),
-                _ => cannot(error),
-            })?;
+            let grant = grant(node, asked)?;
             let mut said = describe(&grant);
-            said["bearer"] = token.into();
+            said["bearer"] = tokens.create(&grant).await?.into();
             said
         }
-        Access::Ls => grants.list().map_err(cannot)?.iter().map(describe).collect(),
-        Access::Rm { name } if grants.remove(name).await.map_err(cannot)? => json!({ "name": name }),
+        Access::Ls => tokens.list()?.iter().map(describe).collect(),
+        Access::Rm { name } if tokens.revoke(name).await? => json!({ "name": name }),
         Access::Rm { name } => {
             return Err(Failure::other(format!("there is no token `{name}`: `rejoin access ls` lists them")));
         }
@@ -40,7 +30,6 @@ pub(super) async fn access(node: &Node, command: &Access, answer: &mut Answer<'_
     Ok(())
 }
 
-/// A grant without a secret.
 fn grant(node: &Node, asked: &NewAccess) -> Result<Grant, Failure> {
     let NewAccess { name, space, all_spaces, claims, may, expires, rate, streams } = asked;
     if *may == Right::Admin && !all_spaces {
@@ -48,19 +37,10 @@ fn grant(node: &Node, asked: &NewAccess) -> Result<Grant, Failure> {
             "an admin creates spaces, so it needs --all-spaces in place of --space".into(),
         ));
     }
-    let spaces = (!all_spaces).then(|| space.iter().map(|word| named(node, word)).collect()).transpose()?;
-    let expires = expires.map(|time| now_millis().saturating_add(time.as_secs().saturating_mul(1000)));
-    Ok(Grant {
-        name: name.clone(),
-        hash: String::new(),
-        may: *may,
-        spaces,
-        claims: claims.clone(),
-        is_shared: false,
-        expires,
-        rate: *rate,
-        streams: *streams,
-    })
+    let mut grant = expires.iter().copied().fold(Grant::new(name, *may), Grant::expires_in);
+    grant.spaces = (!all_spaces).then(|| space.iter().map(|word| named(node, word)).collect()).transpose()?;
+    (grant.claims, grant.rate, grant.streams) = (claims.clone(), *rate, *streams);
+    Ok(grant)
 }
 
 /// Resolves `SPACE` or `NAME=ID`.
@@ -82,6 +62,13 @@ fn describe(grant: &Grant) -> Value {
     })
 }
 
-fn cannot(error: io::Error) -> Failure {
-    Failure::other(format!("cannot read or store the tokens: {error}"))
+impl From<TokenError> for Failure {
+    fn from(error: TokenError) -> Self {
+        match error {
+            TokenError::NameTaken(name) => Self::other(format!(
+                "there is a token `{name}` already: choose another name, or run `rejoin access rm {name}` first"
+            )),
+            other => Self::other(other.to_string()),
+        }
+    }
 }

@@ -1,34 +1,7 @@
 //! Adds the names of members to answers about a closed space.
 
-use std::collections::BTreeMap;
-
-use rejoin::core::ReplicaId;
-use rejoin::{Author, Member, PeerId, Space};
-use serde_json::{Value, json};
-
-/// Caches each author, because an answer may have millions of rows.
-pub(crate) struct Authors<'a> {
-    space: &'a Space,
-    known: BTreeMap<ReplicaId, Option<Author>>,
-}
-
-impl<'a> Authors<'a> {
-    pub(crate) const fn of(space: &'a Space) -> Self {
-        Self { space, known: BTreeMap::new() }
-    }
-
-    /// A row with the `name` and `device` of its author.
-    pub(super) fn named(&mut self, replica: Option<ReplicaId>, mut row: Value) -> Value {
-        if let Some(replica) = replica.filter(|_| self.space.is_closed())
-            && let Some(author) =
-                self.known.entry(replica).or_insert_with(|| self.space.author_of(&replica).ok())
-        {
-            row["name"] = json!(author.name);
-            row["device"] = json!(author.device.map(|device| device.to_string()));
-        }
-        row
-    }
-}
+use rejoin::{Member, PeerId, Space};
+use serde_json::Value;
 
 /// The member behind a peer, and whether it was removed.
 pub(super) fn member_at(space: &Space, peer: &PeerId) -> Option<(Member, bool)> {

@@ -1,9 +1,7 @@
 //! Bounded counters.
 
 use rejoin::core::ReplicaId;
-use rejoin::core::error::CodecError;
 use rejoin::{BoundedCounter, Node};
-use serde::Deserialize;
 use serde_json::json;
 
 use super::confirm::settle;
@@ -42,19 +40,6 @@ pub(super) async fn bounded(
     }
     answer.say(json!({ "value": counter.value()?, "rights": counter.rights()? }));
     Ok(())
-}
-
-/// A full replica id in a line of a batch.
-#[derive(Deserialize)]
-#[serde(try_from = "String")]
-pub(crate) struct Whole(pub(super) ReplicaId);
-
-impl TryFrom<String> for Whole {
-    type Error = CodecError;
-
-    fn try_from(word: String) -> Result<Self, Self::Error> {
-        word.parse().map(Self)
-    }
 }
 
 /// Resolves a full replica id, or the prefix of an id that has or had rights.

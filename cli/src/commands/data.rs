@@ -3,26 +3,17 @@
 use std::time::Duration;
 
 use rejoin::core::crdt::{Keys, LwwMapView, OrSetView};
-use rejoin::core::row::{Object, ReadRows};
-use rejoin::core::value::encode_element;
 use rejoin::{Batch, Change, Commit, Error, Node, Space, Value};
-use serde::{Deserialize, Serialize};
+use rejoin_forms::Pair;
+use rejoin_forms::feed::Authors;
+use rejoin_forms::words::map_key;
 use serde_json::json;
 
-use super::authors::Authors;
 use super::confirm::{settle, settle_once};
 use super::resolve::{self, target, value};
 use crate::answer::Answer;
 use crate::arguments::{Counter, Map, Receipt, Register, Set};
 use crate::failure::Failure;
-
-/// A row of a map.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Pair {
-    pub(crate) key: Value,
-    pub(crate) value: Value,
-}
 
 pub(super) async fn counter(
     node: &Node,
@@ -110,7 +101,7 @@ pub(super) async fn map(
     let map = space.map::<Value, Value>(path);
     let said = match command {
         Map::Put { key, value: word, ttl, force, .. } => {
-            let (key, value) = (named(&space, path, key)?, value(word)?);
+            let (key, value) = (map_key(&space, path, key)?, value(word)?);
             let write = match ttl {
                 Some(seconds) => map.put_for(key.clone(), value.clone(), Duration::from_secs(*seconds)),
                 None if *force => forced(&space, |batch| batch.put(&map, key.clone(), value.clone())),
@@ -120,13 +111,13 @@ pub(super) async fn map(
             json!({ "key": key, "value": value })
         }
         Map::Get { key: word, .. } => {
-            let key = named(&space, path, word)?;
+            let key = map_key(&space, path, word)?;
             let value = map.get(&key)?.ok_or_else(|| nothing(&format!("{at} {word}")))?;
             json!({ "key": key, "value": value })
         }
-        Map::Conflicts { key, .. } => json!(map.conflicts(&named(&space, path, key)?)?),
+        Map::Conflicts { key, .. } => json!(map.conflicts(&map_key(&space, path, key)?)?),
         Map::Rm { key: word, .. } => {
-            let key = named(&space, path, word)?;
+            let key = map_key(&space, path, word)?;
             if map.get(&key)?.is_none() {
                 answer.note(format!("there was nothing at {at} {word}"));
             }
@@ -143,26 +134,6 @@ pub(super) async fn map(
     };
     answer.say(said);
     Ok(())
-}
-
-/// Resolves an argument to a key of the map at a path.
-pub(crate) fn named(space: &Space, path: &str, word: &str) -> Result<Value, Error> {
-    key_in(space, LwwMapView::at(path)?.object(), word)
-}
-
-/// Resolves an argument to a key of a map or a table. It is text, unless the object only has another key that prints
-/// the same, such as `17` or `[1,2]`.
-pub(crate) fn key_in(space: &Space, object: &Object, word: &str) -> Result<Value, Error> {
-    let text = Value::from(word);
-    let parsed = value(word).ok();
-    let numbers = parsed.as_ref().and_then(Value::spellings).into_iter().flatten().take(2);
-    for key in [text.clone()].into_iter().chain(parsed).chain(numbers) {
-        let row = object.row(&encode_element(&key)?)?;
-        if !space.read(|rows| rows.entries(&row))?.is_empty() {
-            return Ok(key);
-        }
-    }
-    Ok(text)
 }
 
 /// Records a write even if its value is already there.

@@ -3,9 +3,9 @@
 use rejoin::automerge::Automerge;
 use rejoin::core::crdt::document;
 use rejoin::{Edit, Error, Node, Value, Version};
+use rejoin_forms::feed::Authors;
 use serde_json::json;
 
-use super::authors::Authors;
 use super::confirm::settle;
 use super::resolve::{target, value};
 use crate::answer::Answer;

@@ -2,6 +2,7 @@
 
 use rejoin::core::row::Kind;
 use rejoin::{Author, Difference, Ended, Explained, Node, PeerId, Space, Standing, Token, Why, Wrote};
+use rejoin_forms::words::map_key;
 use serde_json::{Value, json};
 
 use super::authors::{member_at, with_member};
@@ -21,7 +22,7 @@ pub(super) fn explain(node: &Node, asked: &Explain, answer: &mut Answer<'_>) -> 
     let (space, path) = target(node, at)?;
     let peer = peer.as_ref().map(|word| named(node, word)).transpose()?;
     let mut found =
-        space.explain(path, key.map(|word| data::named(&space, path, word)).transpose()?.as_ref(), limit)?;
+        space.explain(path, key.map(|word| map_key(&space, path, word)).transpose()?.as_ref(), limit)?;
     // If the argument found nothing as a map key, parse it as a value: a set element or a list index may be a number.
     if let Some(key) = key.filter(|_| found.is_empty()) {
         found = space.explain(path, Some(&value(key).unwrap_or_else(|_| key.into())), limit)?;

@@ -10,12 +10,12 @@ use rejoin::core::crdt::{
 use rejoin::core::row::{Kind, Object, ReadRows};
 use rejoin::core::value::decode_element;
 use rejoin::{Node, Result, Snapshot, Value};
+use rejoin_forms::Keyed;
+use rejoin_forms::Pair;
 use serde::Serialize;
 use serde_json::json;
 
-use super::data::Pair;
 use super::resolve;
-use super::table::Keyed;
 use super::{data, documents, queue, sequences};
 use crate::answer::{Answer, CHUNK_BYTES, Part};
 use crate::failure::Failure;

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use rejoin::{Changed, Cursor, Error, Node, Scope, Shown, Step};
+use rejoin::{Changed, Cursor, Error, Node, Scope, Step};
+use rejoin_forms::feed::{Authors, change};
 use serde_json::{Value, json};
 use tokio::task::block_in_place;
 
-use super::authors::Authors;
 use super::resolve;
 use crate::answer::Answer;
 use crate::arguments::{Feed, When};
@@ -65,24 +65,4 @@ fn pages(
     }
     // The next call needs a cursor, also when nothing has changed.
     feed.cursor().filter(|_| is_empty).map_or(Ok(()), |cursor| page(false, &[], cursor))
-}
-
-pub(crate) fn change(change: &Changed, authors: &mut Authors<'_>) -> Value {
-    let origin =
-        change.origin.map(|origin| json!({ "author": origin.author.to_string(), "local": origin.local }));
-    let author =
-        change.origin.map(|origin| origin.author).or(change.after.as_ref().map(|after| after.author));
-    let row = json!({
-        "path": change.path, "kind": change.kind.to_string(), "key": change.key, "commit": change.commit, "origin": origin,
-        "before": change.before.as_ref().map(shown), "after": change.after.as_ref().map(shown),
-        "author": author.map(|author| author.to_string()), "time": change.time,
-    });
-    authors.named(author, row)
-}
-
-fn shown(shown: &Shown) -> Value {
-    let others = Some(&shown.others).filter(|others| !others.is_empty());
-    json!({
-        "value": shown.value, "others": others, "author": shown.author.to_string(), "time": shown.time.millis(),
-    })
 }

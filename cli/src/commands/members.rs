@@ -2,8 +2,7 @@
 
 use std::time::Duration;
 
-use rejoin::{Grant, Invitation, Member, Node, Role, Space, Ticket};
-use rejoin_fleet::Fleet;
+use rejoin::{Invitation, Member, Node, Role, Space, Ticket};
 use serde_json::json;
 
 use super::confirm::settle;
@@ -12,35 +11,14 @@ use crate::answer::Answer;
 use crate::arguments::Receipt;
 use crate::failure::Failure;
 
-/// Default validity of an invitation.
-const DAY: Duration = Duration::from_secs(24 * 60 * 60);
-
-/// Creates a ticket as text. Tickets of an open space have no role and no expiry.
-pub(crate) async fn invite(
-    node: &Node,
-    space: &Space,
-    role: Option<Role>,
-    expires: Option<Duration>,
-) -> Result<String, Failure> {
-    let is_plain = !space.is_closed() && role.is_none() && expires.is_none();
-    let ticket = match is_plain {
-        true => space.ticket(Grant::Write).await?,
-        false => space.invite(role.unwrap_or(Role::Write), expires.unwrap_or(DAY)).await?,
-    };
-    Ok(match Fleet::of(node) {
-        Some(fleet) => fleet.name_holders(ticket)?.to_string(),
-        None => ticket.to_string(),
-    })
-}
-
 pub(super) async fn ticket(
     node: &Node,
     space: &str,
     (role, expires): (Option<Role>, Option<Duration>),
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
-    let ticket = invite(node, &resolve::space(node, space)?, role, expires).await?;
-    answer.say(json!({ "ticket": ticket }));
+    let ticket = rejoin_fleet::ticket(node, &resolve::space(node, space)?, role, expires).await?;
+    answer.say(json!({ "ticket": ticket.to_string() }));
     Ok(())
 }
 

@@ -45,14 +45,7 @@ use crate::arguments::{Command, Queue, Receipt};
 use crate::failure::Failure;
 use crate::input;
 use crate::request::Request;
-pub(crate) use authors::Authors;
-pub(crate) use batch::read as read_batch;
 pub(crate) use check::Check;
-pub(crate) use data::{Pair, key_in, named as map_key};
-pub(crate) use feed::change;
-pub(crate) use members::invite;
-pub(crate) use resolve::value;
-pub(crate) use table::{Keyed, narrow};
 
 /// Runs a command.
 pub(crate) async fn run(node: &Node, request: &Request, answer: &mut Answer<'_>) -> Result<(), Failure> {

@@ -1,9 +1,9 @@
 //! Queries a map through an index on fields of its values.
 
 use rejoin::{Error, Node, Value};
+use rejoin_forms::Pair;
 use serde_json::json;
 
-use super::data::Pair;
 use super::resolve::{target, value};
 use crate::answer::Answer;
 use crate::arguments::Query;

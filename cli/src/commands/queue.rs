@@ -5,9 +5,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use rejoin::core::crdt::{Job, QueueView};
 use rejoin::{Claimed, JobId, Node, Stage, Terms, Value};
+use rejoin_forms::feed::Authors;
 use serde_json::json;
 
-use super::authors::Authors;
 use super::confirm::settle;
 use super::resolve::{target, value};
 use crate::answer::Answer;

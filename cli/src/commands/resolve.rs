@@ -3,10 +3,9 @@
 use rejoin::core::SpaceId;
 use rejoin::core::id::parse_hex;
 use rejoin::{Error, Node, Space, Value};
+use rejoin_forms::{Mistake, words};
 
 use crate::failure::Failure;
-use crate::input::json::Raw;
-use crate::input::{Mistake, Place};
 
 /// With more spaces than this, the error for an unknown name does not list them.
 const NAMED: usize = 100;
@@ -58,16 +57,12 @@ pub(super) fn awake(node: &Node) -> Vec<Space> {
     if node.sleeps() { node.open_spaces() } else { node.spaces() }
 }
 
-/// Parses a value: JSON, or a bare word as text. A whole number that is too large to store is text too.
-pub(crate) fn value(word: &str) -> Result<Value, Failure> {
-    Raw { text: word.into(), place: Place::START }.parse().or_else(|Mistake(why)| {
-        let is_fraction = word.contains('.') && serde_json::from_str::<f64>(word).is_ok();
-        if is_fraction || word.trim_start().starts_with(['{', '[', '"']) {
-            let why = why.strip_prefix("line 1 ").unwrap_or(&why);
-            return Err(Failure::usage(format!(
-                "the value is refused at {why}; correct the JSON, or pass --text to take it as text"
-            )));
-        }
-        Ok(word.into())
-    })
+/// Parses an argument that is a value.
+pub(super) fn value(word: &str) -> Result<Value, Failure> {
+    words::value(word, false).map_err(refused)
+}
+
+/// A mistake in an argument is one of usage.
+pub(super) fn refused(Mistake(why): Mistake) -> Failure {
+    Failure::usage(why)
 }

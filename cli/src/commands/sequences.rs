@@ -4,9 +4,9 @@ use std::ops::ControlFlow;
 
 use rejoin::core::crdt::{ItemId, LogEntry, LogView, Place};
 use rejoin::{Node, Space, Value};
+use rejoin_forms::feed::Authors;
 use serde_json::json;
 
-use super::authors::Authors;
 use super::confirm::settle;
 use super::resolve::{target, value};
 use crate::answer::{Answer, Rows};

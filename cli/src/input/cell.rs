@@ -2,8 +2,8 @@
 
 use rejoin::Value;
 
+use super::Place;
 use super::json::Raw;
-use super::mistake::Place;
 
 /// The name of the column that holds the keys.
 pub(crate) const KEY: &str = "key";

@@ -6,7 +6,7 @@ use std::io::{self, BufRead, Read, Write};
 use encoding_rs::{DecoderResult, Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 
 use super::file::from_start;
-use super::mistake::{Mistake, Place};
+use super::{Mistake, Place};
 
 /// The magic bytes of common unsupported files, each with advice.
 const BINARY: [(&[u8], &str); 7] = [

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io::{self, BufReader, Read, Seek};
 
-use super::mistake::Mistake;
+use super::Mistake;
 use crate::failure::Failure;
 
 /// Opens a file, or standard input for `-`, so that it can be read several times.

@@ -3,11 +3,8 @@
 pub(crate) mod cell;
 pub(crate) mod encoding;
 mod file;
-pub(crate) mod json;
-mod mistake;
-pub(crate) mod number;
 mod quotes;
 pub(crate) mod table;
 
 pub(crate) use file::{copied, from_start, open};
-pub(crate) use mistake::{Mistake, Place};
+pub(crate) use rejoin_forms::{Mistake, Place, json, number};

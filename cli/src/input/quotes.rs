@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use std::io::{self, Read};
 
 use super::json::VALUE_BYTES;
-use super::mistake::{Mistake, Place};
+use super::{Mistake, Place};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum State {

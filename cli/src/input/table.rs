@@ -10,8 +10,8 @@ use rejoin::Value;
 use serde::{Deserialize, Serialize};
 
 use super::file::from_start;
-use super::mistake::{Mistake, Place};
 use super::quotes::Quotes;
+use super::{Mistake, Place};
 use super::{cell, number};
 
 const SEPARATORS: &[u8] = b",;\t|";

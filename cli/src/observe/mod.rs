@@ -8,11 +8,9 @@
 //! | [`traces`] | spans of changes, for a collector |
 //! | [`fields`] | the fields of spans and events, as JSON |
 //! | [`identity`] | the node's id in logs and traces |
-//! | [`health`] | whether the node is ready |
 //! | [`http`] | a minimal HTTP server and client |
 
 mod fields;
-mod health;
 mod http;
 mod identity;
 mod logs;
@@ -28,7 +26,6 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::failure::Failure;
-pub(crate) use health::obstacles;
 pub(crate) use identity::name;
 pub(crate) use logs::Format;
 use logs::Logs;
@@ -105,7 +102,7 @@ impl Endpoint {
             }
             // Any response shows that the process is alive.
             "/healthz" => Some(http::Page::plain(200, "ok\n".to_owned())),
-            "/readyz" => Some(match health::obstacles(&node) {
+            "/readyz" => Some(match node.obstacles() {
                 none if none.is_empty() => http::Page::plain(200, "ready\n".to_owned()),
                 some => http::Page::plain(503, some.join("\n") + "\n"),
             }),

@@ -38,7 +38,10 @@ fn a_device_takes_a_lock_and_a_deposed_holder_cannot_write() {
     remote("claim renew job 1 --ttl 1h --holder ada").refused(ERROR, "claim it again");
     assert_eq!(hub.line("fenced put board/report 2 new").fine(), "new\n");
     hub.line("fenced put board/report 1 late").refused(ERROR, "has a token above 1");
-    hub.piped("batch board", r#"{"fenced": "report", "token": 1, "put": "late"}"#).fine();
+    let stale = r#"{"fenced": "report", "token": 1, "put": "late"} {"counter": "runs", "add": 1}"#;
+    let said = hub.piped("--json batch board", stale).noted("stale token, such as that of board/report");
+    assert_eq!(said, "{\"acts\":2,\"stale\":[\"report\"]}\n");
+    assert_eq!(hub.ask("counter get board/runs")["value"], 1);
     let late = r#"[{"path": "report", "kind": "fenced", "value": {"token": 1, "value": "late"}}]"#;
     assert_eq!(hub.piped("import board -", late).err, "rejoin: 1 row, 0 changed\n");
     assert_eq!(hub.ask("fenced get board/report"), json!({ "token": 2, "value": "new" }));

@@ -112,10 +112,16 @@ fn alerts_and_panels_use_only_existing_metrics() {
     let there: BTreeSet<&str> = types.collect();
     let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs");
     let read = |name: &str| std::fs::read_to_string(docs.join(name)).expect("a page");
+    // Only a hub of a fleet has this one. fleet.rs finds it there.
+    let of_any_hub = &there | &BTreeSet::from(["rejoin_fleet_missing_copies"]);
     for name in ["observe/alerts.yml", "observe/alerts-test.yml", "observe/dashboard.json"] {
         let text = read(name);
         let asked = named(&text);
-        assert!(asked.len() > 5 && asked.is_subset(&there), "{name}: {:?}", asked.difference(&there));
+        assert!(
+            asked.len() > 5 && asked.is_subset(&of_any_hub),
+            "{name}: {:?}",
+            asked.difference(&of_any_hub)
+        );
     }
     let page = read("observe.md");
     let listed = page.lines().filter_map(|line| line.strip_prefix("| `")?.split('`').next());

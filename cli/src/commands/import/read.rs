@@ -8,15 +8,15 @@ use rejoin::core::limits::PAYLOAD_BYTES;
 use rejoin::core::row::{DataError, Kind, Object};
 use rejoin::core::value::{ValueError, encode_element};
 use rejoin::{JobId, Stage, Value};
+use rejoin_forms::Keyed;
+use rejoin_forms::Pair;
 use serde::Deserialize;
 
 use super::detect::{self, Form, Layout};
 use super::row::Row;
 use super::{document, records};
 use crate::arguments::{self, Import};
-use crate::commands::data::Pair;
 use crate::commands::spool::{Record, Spool};
-use crate::commands::table::Keyed;
 use crate::input::json::{Json, Raw};
 use crate::input::table::{Field, Table};
 use crate::input::{Mistake, Place};

@@ -4,12 +4,13 @@ mod csv;
 mod query;
 mod relations;
 mod words;
-mod write;
 
 use rejoin::core::crdt::TableView;
 use rejoin::core::row::{Fields, Kind};
 use rejoin::{Error, Node, Space, Value};
-use serde::{Deserialize, Serialize};
+use rejoin_forms::Keyed;
+use rejoin_forms::record::Change;
+use rejoin_forms::words::key_in;
 use serde_json::json;
 
 use super::confirm::{confirm_all, settle};
@@ -21,16 +22,6 @@ use crate::failure::Failure;
 use crate::phrases::count;
 use crate::request::Request;
 pub(super) use csv::export as export_csv;
-pub(crate) use words::narrow;
-pub(super) use write::{Change, edits_at, path_of};
-
-/// A row of a table, as commands print it and as `import` reads it.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct Keyed {
-    pub(crate) key: Value,
-    pub(crate) record: Value,
-}
 
 /// The table that a command names.
 struct Named<'a> {
@@ -107,7 +98,7 @@ impl<'a> Named<'a> {
     }
 
     fn key(&self, word: &str) -> Result<Value, Error> {
-        data::key_in(&self.space, self.view()?.object(), word)
+        key_in(&self.space, self.view()?.object(), word)
     }
 
     fn kinds(&self) -> Result<Vec<Kind>, Error> {

@@ -6,14 +6,16 @@ use std::ops::ControlFlow;
 use rejoin::core::codec;
 use rejoin::core::value::SortField;
 use rejoin::{Error, RecordScan, Value};
+use rejoin_forms::Keyed;
+use rejoin_forms::words::{self, Query};
 use serde_json::json;
 use tokio::task::block_in_place;
 
-use super::words::{self, Query};
-use super::{Keyed, Named};
+use super::Named;
 use crate::answer::{Answer, Part, Rows};
 use crate::arguments::table::Selection;
 use crate::commands::query::usage;
+use crate::commands::resolve::refused;
 use crate::commands::spool::{Record, Spool};
 use crate::failure::Failure;
 use crate::input::Place;
@@ -84,7 +86,7 @@ fn checked(named: &Named<'_>, asked: &Selection, limit: usize, as_text: bool) ->
     let mut fields: Vec<&str> = sort.iter().map(|field| SortField::parse(field).name).collect();
     let mut query = named.table.query().sort(&sort).limit(limit);
     for condition in &asked.conditions {
-        let (narrowed, field) = words::narrow(query, condition, as_text)?;
+        let (narrowed, field) = words::narrow(query, condition, as_text).map_err(refused)?;
         query = narrowed;
         fields.push(field);
     }

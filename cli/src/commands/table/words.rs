@@ -1,31 +1,15 @@
-//! Parses the fields and the conditions that a user types: `done=true`, `due<=20`.
+//! Parses the fields that a user types: `done=true`, `tags/red=true`.
 
+use rejoin::Value;
 use rejoin::core::limits::VALUE_DEPTH;
 use rejoin::core::row::{FieldEdit, Fields};
-use rejoin::{TableQuery, Value};
+use rejoin_forms::Mistake;
+use rejoin_forms::record::{edits_at, path_of};
+use rejoin_forms::words::value;
 
-use super::write::{edits_at, path_of};
 use crate::arguments::table::Patch;
 use crate::commands::resolve;
 use crate::failure::Failure;
-
-pub(super) type Query = TableQuery<Value, Value>;
-type Narrow = fn(Query, &str, Value) -> Query;
-
-/// An operator comes before those that it starts with.
-const OPERATORS: [(&str, Narrow); 7] = [
-    ("!=", TableQuery::not),
-    ("<=", TableQuery::to),
-    (">=", TableQuery::from),
-    ("^=", |query, field, text| query.starting(field, text.as_str().unwrap_or_default())),
-    ("=", TableQuery::equal),
-    ("<", TableQuery::below),
-    (">", TableQuery::above),
-];
-
-fn value(word: &str, as_text: bool) -> Result<Value, Failure> {
-    if as_text { Ok(word.into()) } else { resolve::value(word) }
-}
 
 fn path(field: &str) -> Result<Vec<String>, Failure> {
     path_of(field).filter(|path| path.len() < VALUE_DEPTH).ok_or_else(|| {
@@ -47,7 +31,7 @@ fn assignments(words: &[String], as_text: bool) -> Result<Vec<FieldEdit>, Failur
                 "`{word}` is neither FIELD=VALUE nor a JSON object; put a value with spaces in quotes"
             ))
         })?;
-        let named = |failure: Failure| Failure { words: format!("`{field}`: {}", failure.words), ..failure };
+        let named = |Mistake(why)| Failure::usage(format!("`{field}`: {why}"));
         edits.push(FieldEdit { path: path(field)?, value: Some(value(word, as_text).map_err(named)?) });
     }
     Ok(edits)
@@ -89,23 +73,4 @@ pub(super) fn record(words: &[String], as_text: bool) -> Result<Fields, Failure>
         within.extend(name.zip(value));
     }
     Ok(record)
-}
-
-/// Adds a condition to a query. Also returns its field.
-pub(crate) fn narrow(query: Query, condition: &str, as_text: bool) -> Result<(Query, &str), Failure> {
-    let found = condition.char_indices().find_map(|(at, _)| {
-        let (operator, narrow) =
-            OPERATORS.iter().find(|(operator, _)| condition[at..].starts_with(operator))?;
-        Some((condition[..at].trim(), *operator, narrow, condition[at + operator.len()..].trim()))
-    });
-    // `==`, `=>` and `<>` are mistakes more often than the start of a text.
-    let Some((field, operator, narrow, word)) = found
-        .filter(|(field, .., word)| !field.is_empty() && (as_text || !word.starts_with(['=', '<', '>'])))
-    else {
-        return Err(Failure::usage(format!(
-            "`{condition}` is not a condition: write a field, one of = != < <= > >= ^=, and a value, as in 'due<=20'"
-        )));
-    };
-    let operand = value(word, as_text || (operator == "^=" && !word.starts_with('"')))?;
-    Ok((narrow(query, field, operand), field))
 }

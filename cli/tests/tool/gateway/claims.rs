@@ -32,9 +32,11 @@ fn a_lock_has_one_holder_and_a_deposed_one_is_fenced_off() {
     assert!(second["token"].as_u64() > first["token"].as_u64());
     assert_eq!(ada.get("/v1/claims/jobs%2Fmail").ok(), second);
 
-    for claim in [&second, &first] {
+    for (claim, said) in
+        [(&second, json!({ "acts": 1 })), (&first, json!({ "acts": 1, "stale": ["report"] }))]
+    {
         let write = json!([{ "fenced": "report", "token": claim["token"], "put": claim["holder"] }]);
-        hub.client.send("POST batch", &write.to_string()).ok();
+        assert_eq!(hub.client.send("POST batch", &write.to_string()).ok(), said);
     }
     assert_eq!(hub.client.get("fenced/report").ok(), json!({ "token": second["token"], "value": "bo/w1" }));
 
