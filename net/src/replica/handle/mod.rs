@@ -338,7 +338,7 @@ impl Replica {
 
     /// Subscribes to later notifications. A closed replica still delivers [`News::Closed`].
     pub fn news(&self) -> broadcast::Receiver<News> {
-        let news = self.shared.news.subscribe();
+        let news = self.shared.listen();
         if !self.shared.is_over.load(Ordering::Relaxed) {
             return news;
         }

@@ -62,7 +62,7 @@ impl State {
 impl Replica {
     /// Returns whether anything but this handle uses the replica. A failed one counts as needed, so that its failure stays visible.
     pub fn usage(&self) -> Usage {
-        let is_held = self.inbox.strong_count() > 1 || self.shared.news.receiver_count() > 0;
+        let is_held = self.inbox.strong_count() > 1 || self.shared.has_listener();
         let is_needed = is_held || self.shared.state().is_busy().unwrap_or(true);
         let stats = self.stats();
         Usage {

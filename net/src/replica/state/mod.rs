@@ -292,7 +292,8 @@ pub(crate) struct Shared {
     pub(crate) wake: Notify,
     /// Whether timers are stopped; see `Options::dormant`.
     pub(crate) dormant: AtomicBool,
-    pub(crate) news: broadcast::Sender<News>,
+    /// Made for the first listener. Its buffer takes 100 kB, and most spaces of a hub have no listener.
+    news: Mutex<Option<broadcast::Sender<News>>>,
     /// Whether [`News::Closed`] was sent.
     pub(crate) is_over: AtomicBool,
     /// Whether it syncs only with the other tabs of this device.
@@ -320,7 +321,7 @@ impl Shared {
             disk,
             wake,
             dormant,
-            news: broadcast::channel(NEWS).0,
+            news: Mutex::default(),
             is_over,
             is_isolated: AtomicBool::default(),
         }
@@ -409,7 +410,20 @@ impl Shared {
             self.is_over.store(true, Ordering::Relaxed);
         }
         // Having no listener is not an error.
-        let _ = self.news.send(news);
+        let _ = self.news().as_ref().map(|sender| sender.send(news));
+    }
+
+    pub(crate) fn listen(&self) -> broadcast::Receiver<News> {
+        self.news().get_or_insert_with(|| broadcast::channel(NEWS).0).subscribe()
+    }
+
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) fn has_listener(&self) -> bool {
+        self.news().as_ref().is_some_and(|sender| sender.receiver_count() > 0)
+    }
+
+    fn news(&self) -> MutexGuard<'_, Option<broadcast::Sender<News>>> {
+        self.news.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
