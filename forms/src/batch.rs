@@ -42,6 +42,7 @@ enum Act {
     Push { list: String, push: Value },
     Append { log: String, append: Value },
     Create { table: String, insert: Value, record: Record },
+    Replace { table: String, replace: Value, record: Record },
     Patch { table: String, patch: Value, at: Option<Field>, record: Record },
     Unset { table: String, patch: Value, unset: Field },
     Upsert { table: String, upsert: Value, record: Record },
@@ -101,6 +102,7 @@ impl Act {
             Self::Push { list, .. } => list,
             Self::Append { log, .. } => log,
             Self::Create { table, .. }
+            | Self::Replace { table, .. }
             | Self::Patch { table, .. }
             | Self::Unset { table, .. }
             | Self::Upsert { table, .. }
@@ -128,6 +130,9 @@ impl Act {
             Self::Push { list, push } => batch.push(&space.list::<Value>(&list), push),
             Self::Append { log, append } => batch.append(&space.log::<Value>(&log), append),
             Self::Create { table, insert, record } => Change::Insert(record.0).apply(batch, &table, &insert),
+            Self::Replace { table, replace, record } => {
+                Change::Replace(record.0).apply(batch, &table, &replace)
+            }
             Self::Patch { table, patch, at, record } => {
                 Change::Patch(edits_at(&at.unwrap_or_default().0, record.0)).apply(batch, &table, &patch);
             }
@@ -156,6 +161,7 @@ const FORMS: [(&str, &[&[&str]]); 9] = [
         "table",
         &[
             &["insert", "record"],
+            &["replace", "record"],
             &["patch", "record"],
             &["patch", "at", "record"],
             &["patch", "unset"],

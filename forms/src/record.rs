@@ -8,8 +8,10 @@ use serde_json::json;
 
 /// What is done to a record.
 pub enum Change {
-    /// Creates it, or writes these fields again.
+    /// Creates it, or writes these fields again. Its other fields stay.
     Insert(Fields),
+    /// The same, and drops its other fields.
+    Replace(Fields),
     /// Edits it.
     Patch(Vec<FieldEdit>),
     /// Edits it, or creates it.
@@ -29,7 +31,8 @@ impl Change {
         batch.check(view.object())?;
         let rows = batch.rows();
         match self {
-            Self::Insert(fields) => view.insert(rows, key, fields)?,
+            Self::Insert(fields) => view.insert_named(rows, key, fields, &[])?,
+            Self::Replace(fields) => view.insert(rows, key, fields)?,
             Self::Upsert(edits) => view.upsert(rows, key, edits)?,
             Self::Remove => view.remove(rows, key)?,
             Self::Patch(edits) => {

@@ -70,7 +70,7 @@ const ROUTES: &[Route] = {
         route("DELETE", "/v1/spaces/{space}/maps/{path}/{key}",   Some(Write), In(Delete),    &[WRITING]),
         route("GET",    "/v1/spaces/{space}/maps/{path}",         Some(Read),  In(List),      &[READING, PAGING, &["starting"]]),
         route("GET",    "/v1/spaces/{space}/tables/{path}/{key}", Some(Read),  In(GetRecord), &[READING]),
-        route("PUT",    "/v1/spaces/{space}/tables/{path}/{key}", Some(Write), In(Insert),    &[WRITING, &["force"]]),
+        route("PUT",    "/v1/spaces/{space}/tables/{path}/{key}", Some(Write), In(Insert),    &[WRITING, &["force", "replace"]]),
         route("PATCH",  "/v1/spaces/{space}/tables/{path}/{key}", Some(Write), In(Patch),     &[WRITING, &["force"]]),
         route("DELETE", "/v1/spaces/{space}/tables/{path}/{key}", Some(Write), In(Remove),    &[WRITING]),
         route("GET",    "/v1/spaces/{space}/tables/{path}",       Some(Read),  In(Select),    &[READING, PAGING, &["where", "sort"]]),

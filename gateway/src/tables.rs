@@ -30,16 +30,23 @@ pub(crate) async fn get(space: &Space, call: Call) -> Result<Reply, Problem> {
     }
 }
 
-/// Replaces a record, or with `is_patch` changes some of its fields.
+/// Inserts or replaces a record, or with `is_patch` changes some of its fields.
 pub(crate) async fn write(space: &Space, mut call: Call, is_patch: bool) -> Result<Reply, Problem> {
     let body = call.body().await?;
     let fields = Value::Map(body.parse(Kind::InvalidData)?);
-    let ((table, key), verb) = (record_of(space, &call)?, if is_patch { "patch" } else { "insert" });
+    let ((table, key), replaces) = (record_of(space, &call)?, call.parameters.flag("replace")?);
+    let verb = match (is_patch, replaces) {
+        (true, _) => "patch",
+        (false, true) => "replace",
+        (false, false) => "insert",
+    };
     let terms = Terms::of(&call, || {
         json!({ "table": call.names.path, verb: call.names.key, "fields": fields }).to_string()
     })?;
     let written = terms.write(space, |batch| {
-        if !is_patch {
+        if replaces {
+            batch.table(&table).replace(&key, fields);
+        } else if !is_patch {
             batch.table(&table).insert(&key, fields);
         } else if !batch.table(&table).patch(&key, fields) {
             // An error, so that the idempotency key stays unused.

@@ -71,10 +71,20 @@ impl Table {
         Ok(fields.map_or(JsValue::UNDEFINED, |fields| to_js(&Value::Map(fields))))
     }
 
-    /// Creates or replaces a record.
-    pub fn insert(&self, key: &JsValue, record: &JsValue, force: bool) -> Result<Written> {
+    /// Creates a record, or writes it again. Fields that are neither named nor `removed` stay, unless it `replaces`.
+    pub fn insert(
+        &self,
+        key: &JsValue,
+        record: &JsValue,
+        removed: Vec<String>,
+        replaces: bool,
+        force: bool,
+    ) -> Result<Written> {
         let (key, fields) = (from_js(key)?, fields_of(record)?);
-        self.at.put(force, |view, tx| view.insert(tx, &key, fields.clone()))
+        self.at.put(force, |view, tx| match replaces {
+            true => view.insert(tx, &key, fields.clone()),
+            false => view.insert_named(tx, &key, fields.clone(), &removed),
+        })
     }
 
     /// Sets and removes entries of the map at a path of a record. A missing record stays missing, unless `creates`.

@@ -108,6 +108,8 @@ set ls board/tags
 set ls board/tags --json
 table insert board/tasks t1 title=Ship done=false
 table insert board/tasks t2 '{"title":"Paint","due":20}'
+table replace board/tasks t2 title=Paint  # drops `due`
+table replace board/tasks t2 '{"title":"Paint","due":20}'
 table get board/tasks t1
 table get board/tasks t1 --json
 table patch board/tasks t1 done=true

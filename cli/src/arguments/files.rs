@@ -39,7 +39,7 @@ Lines: {\"map\": PATH, \"put\": KEY, \"value\": V}  {\"map\": PATH, \"rm\": KEY}
        {\"bounded\": PATH, \"add\": N}  {\"bounded\": PATH, \"take\": N}  {\"bounded\": PATH, \"give\": N, \"to\": REPLICA}
        {\"set\": PATH, \"add\": E}  {\"set\": PATH, \"rm\": E}  {\"register\": PATH, \"put\": V}
        {\"list\": PATH, \"push\": V}  {\"log\": PATH, \"append\": V}  {\"fenced\": PATH, \"token\": N, \"put\": V}
-       {\"table\": PATH, \"insert\": KEY, \"record\": R}  {\"table\": PATH, \"upsert\": KEY, \"record\": R}  {\"table\": PATH, \"rm\": KEY}
+       {\"table\": PATH, \"insert\": KEY, \"record\": R}  the same with \"upsert\" or \"replace\"  {\"table\": PATH, \"rm\": KEY}
        {\"table\": PATH, \"patch\": KEY, \"record\": R}  the same with \"at\": FIELD  {\"table\": PATH, \"patch\": KEY, \"unset\": FIELD}")]
 pub(crate) struct Batch {
     /// The space's name, or the start of its id.

@@ -4,8 +4,10 @@ use clap::{Args, Subcommand};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Table {
-    /// Create a record, or replace all its fields.
+    /// Create a record, or write it again. Fields that you do not name stay.
     Insert(Write),
+    /// Create a record, or replace it. Fields that you do not name are dropped.
+    Replace(Write),
     /// Print a record.
     Get(Record),
     /// Change some fields of a record. It fails if the record is missing.
@@ -141,9 +143,10 @@ pub(crate) struct Selection {
 impl Table {
     pub(crate) fn target(&self) -> &str {
         match self {
-            Self::Insert(write) | Self::Patch(Patch { write, .. }) | Self::Upsert(Patch { write, .. }) => {
-                &write.record.target
-            }
+            Self::Insert(write)
+            | Self::Replace(write)
+            | Self::Patch(Patch { write, .. })
+            | Self::Upsert(Patch { write, .. }) => &write.record.target,
             Self::Get(record) | Self::Rm(record) | Self::Recover(record) => &record.target,
             Self::Ls { target }
             | Self::Query(Selection { target, .. })

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rejoin::core::crdt::{Keys, LwwMapView, OrSetView};
-use rejoin::{Batch, Change, Commit, Error, Node, Space, Value};
+use rejoin::{Batch, Change, Commit, Node, Space, Value};
 use rejoin_forms::Pair;
 use rejoin_forms::feed::Authors;
 use rejoin_forms::words::map_key;

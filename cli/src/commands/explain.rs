@@ -6,7 +6,6 @@ use rejoin_forms::words::map_key;
 use serde_json::{Value, json};
 
 use super::authors::{member_at, with_member};
-use super::data;
 use super::resolve::{self, awake, target, value};
 use crate::answer::Answer;
 use crate::arguments::Explain;

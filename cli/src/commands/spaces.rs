@@ -39,7 +39,7 @@ pub(super) async fn new(
 ) -> Result<(), Failure> {
     let space = if closed { node.create_closed(name).await? } else { node.create(name).await? };
     answer.wrote();
-    let ticket = super::members::invite(node, &space, None, None).await?;
+    let ticket = rejoin_fleet::ticket(node, &space, None, None).await?.to_string();
     answer.say(json!({ "name": space.name(), "id": space.id().to_string(), "ticket": ticket }));
     Ok(())
 }

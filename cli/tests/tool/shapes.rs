@@ -142,6 +142,7 @@ const SCRIPT: &[(&str, &[&str], Option<&str>)] = &[
     ("purge", &["purge", "other"], None),
     ("table-insert", &["table", "insert", "other/tasks", "t1", "title=Ship", "owner=ada", "due=7"], None),
     ("table-upsert", &["table", "upsert", "other/tasks", "t2", r#"{"title":"Ship","owner":"bo"}"#], None),
+    ("table-replace", &["table", "replace", "other/tasks", "t2", "title=Ship", "owner=bo"], None),
     ("table-patch", &["table", "patch", "other/tasks", "t1", "tags/red=true", "--unset", "due"], None),
     ("table-get", &["table", "get", "other/tasks", "t1"], None),
     ("table-ls", &["table", "ls", "other/tasks"], None),

@@ -42,6 +42,11 @@ pub fn keep_unknown<T: Serialize + DeserializeOwned>(old: &Value, new: Value) ->
     }
 }
 
+/// Adds to `new` the fields of `old` that it lacks, also in nested maps. This is [`keep_unknown`] for a writer without a type.
+pub fn keep_unnamed(old: &Value, new: &Value) -> Value {
+    graft(old, new, &mut || true)
+}
+
 /// `new` plus the fields of `old` that it lacks, also in nested maps. `keep` is called for each field, in a fixed order.
 fn graft(old: &Value, new: &Value, keep: &mut dyn FnMut() -> bool) -> Value {
     let (Value::Map(old), Value::Map(new)) = (old, new) else { return new.clone() };

@@ -41,6 +41,9 @@ impl<T: Serialize + DeserializeOwned, K: DeserializeOwned> TableBatch<'_, '_, '_
             check_key::<K>(view, key)?;
             let known = fields_of(stored(&record)?)?;
             let Some(old) = view.get(tx, key)? else { return view.insert(tx, key, known) };
+            if is_untyped::<T>() {
+                return view.insert_named(tx, key, known, &[]);
+            }
             let new = fields_of(keep_unknown::<T>(&Value::Map(old.clone()), Value::Map(known.clone())))?;
             if new.len() == known.len() {
                 return view.insert(tx, key, new);
@@ -49,6 +52,14 @@ impl<T: Serialize + DeserializeOwned, K: DeserializeOwned> TableBatch<'_, '_, '_
             let dropped = old.keys().filter(|name| !new.contains_key(*name));
             let edits = known.keys().chain(dropped).map(|name| FieldEdit::of(name, new.get(name).cloned()));
             view.insert_known(tx, key, edits.collect())
+        });
+    }
+
+    /// See [`Table::replace`].
+    pub fn replace(&mut self, key: impl Serialize, record: T) {
+        self.act(key, |view, tx, key| {
+            check_key::<K>(view, key)?;
+            view.insert(tx, key, fields_of(stored(&record)?)?)
         });
     }
 
@@ -116,6 +127,14 @@ impl<T: Serialize + DeserializeOwned, K: DeserializeOwned> TableBatch<'_, '_, '_
         });
         outcome
     }
+}
+
+/// Whether `T` holds any JSON object, as `Value` does. Such a type does not say which fields its writer knows.
+fn is_untyped<T: Serialize + DeserializeOwned>() -> bool {
+    let any = Value::Map(
+        [("?".into(), Value::Null), ("??".into(), "text".into()), ("???".into(), true.into())].into(),
+    );
+    from_ref::<T>(&any).is_ok_and(|read| value_of(&read).is_ok_and(|written| written == any))
 }
 
 /// Writes untyped edits. Refuses names that `T` lacks, and values after which no device of this version could read the record.

@@ -103,8 +103,15 @@ where
     K: DeserializeOwned + 'static,
 {
     /// Creates a record, or replaces all its fields that `T` knows. Of two concurrent inserts, the later one wins.
+    ///
+    /// If `T` holds any JSON object, as [`Value`] does, the fields that `record` does not name stay.
     pub fn insert(&self, key: impl Serialize, record: T) -> Commit<()> {
         self.write(|table| table.insert(key, record))
+    }
+
+    /// Like [`Table::insert`], and drops all other fields, also those of other versions of the app.
+    pub fn replace(&self, key: impl Serialize, record: T) -> Commit<()> {
+        self.write(|table| table.replace(key, record))
     }
 
     /// Changes a record, and writes only the top-level fields that differ afterwards. Gives `false` if there is no such record.

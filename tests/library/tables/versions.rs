@@ -46,6 +46,27 @@ async fn fields_that_an_old_app_does_not_know_survive_its_writes() -> Result<()>
     pair.net.close().await
 }
 
+/// Regression: an insert without a type dropped every field that it did not name.
+#[tokio::test]
+async fn an_untyped_insert_keeps_other_fields_and_only_replace_drops_them() -> Result<()> {
+    let pair = Pair::new().await?;
+    let [ada, bo] = [0, 1].map(|device| pair.spaces[device].table::<Json>("people"));
+    ada.insert("p", json!({ "name": "Ada", "colour": "red", "at": { "x": 1, "y": 1 } })).await?;
+    pair.meet().await?;
+    ada.patch("p", json!({ "colour": "blue" })).await?;
+    bo.insert("p", json!({ "name": "Ada L", "at": { "x": 2 } })).await?;
+    pair.meet().await?;
+    assert_eq!(ada.get("p")?, Some(json!({ "name": "Ada L", "colour": "blue", "at": { "x": 2, "y": 1 } })));
+
+    // A map of texts is a type: it knows each of its entries.
+    let texts = pair.spaces[0].table::<std::collections::BTreeMap<String, String>>("people");
+    texts.insert("q", [("a".into(), "1".into())].into()).await?;
+    texts.insert("q", [("b".into(), "2".into())].into()).await?;
+    pair.spaces[0].table::<Old>("people").replace("p", Old { name: "Cy".into() }).await?;
+    assert_eq!([ada.get("p")?, ada.get("q")?], [Some(json!({ "name": "Cy" })), Some(json!({ "b": "2" }))]);
+    pair.net.close().await
+}
+
 #[tokio::test]
 async fn a_step_follows_the_old_app_in_reads_queries_and_undo() -> Result<()> {
     let (node, club) = alone().await?;

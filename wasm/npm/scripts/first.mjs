@@ -38,6 +38,9 @@ async function writeRecords(cards) {
   await cards.patch("größe", { blue: true, red: undefined }, { at: ["tags"] });
   await cards.update(1, (card) => ({ ...card, due: 2 }));
   await cards.upsert("new", { title: "A" });
+  await cards.insert("gone", { title: "B", due: undefined, tags: { blue: true } });
+  await cards.insert("gone", { title: "C", done: true, tags: { red: false } });
+  await cards.replace("gone", { title: "D" });
   await cards.delete("gone");
   for (const query of queries) query.page(query.page().next);
   for (const stop of stops) stop();

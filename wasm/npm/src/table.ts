@@ -42,6 +42,11 @@ export interface Duplicate<K> {
   readonly others: readonly K[];
 }
 
+/** The names of the fields that are `undefined`. */
+function removed(fields: unknown): string[] {
+  return Object.entries(fields ?? {}).flatMap(([name, value]) => (value === undefined ? [name] : []));
+}
+
 /**
  * Records by key. If one device ticks a task while another renames it, both changes stay. Of concurrent changes to one field, the
  * later wins. An edit wins over a concurrent deletion, and the record returns complete. `17` and `"17"` are the same key.
@@ -58,9 +63,17 @@ export class Table<T, K extends string | number = string> extends Collection<raw
     super(it, owner, path, showEntry);
   }
 
-  /** Creates a record, or replaces all its fields. Of two concurrent inserts, the later one wins. */
+  /**
+   * Creates a record, or writes it again. Fields that it does not name stay, also in nested objects, because another version of the app
+   * may need them. A top-level field that is `undefined` is removed. Of two concurrent inserts, the later one wins.
+   */
   insert(key: K, record: T, { force = false }: Forced = {}): Commit {
-    return this.wrote(this.raw.insert(key, this.given(record), force), undefined);
+    return this.wrote(this.raw.insert(key, this.given(record), removed(record), false, force), undefined);
+  }
+
+  /** Like {@link insert}, and drops all other fields, also those of other versions of the app. */
+  replace(key: K, record: T, { force = false }: Forced = {}): Commit {
+    return this.wrote(this.raw.insert(key, this.given(record), [], true, force), undefined);
   }
 
   /** Sets some fields of a record. Writes nothing and gives `false` if there is no such record. */
@@ -192,8 +205,7 @@ export class Table<T, K extends string | number = string> extends Collection<raw
   }
 
   #patch(key: K, fields: object, creates: boolean, { at = [], force = false }: Partial<Within> & Forced): raw.Written {
-    const removed = Object.entries(fields ?? {}).flatMap(([name, value]) => (value === undefined ? [name] : []));
-    return this.raw.patch(key, names(at, "at"), this.given(fields), removed, creates, force);
+    return this.raw.patch(key, names(at, "at"), this.given(fields), removed(fields), creates, force);
   }
 
   protected read(): ReadonlyMap<K, T> {

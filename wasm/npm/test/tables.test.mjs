@@ -40,6 +40,18 @@ test("edits of different fields and tags all stay, and an edit revives a whole r
   assert.deepEqual([...a.tasks.value], [["t1", merged], ["t2", revived]]);
 });
 
+test("an insert keeps the fields that it does not name, and `undefined` or `replace` drops them", async (t) => {
+  const { a, b, apart } = await pair(t, { tasks: table() });
+  await apart(() => a.tasks.insert("t1", { title: "Ship", owner: "ada", colour: "red", at: { x: 1, y: 1 } }));
+  await apart(async () => {
+    await a.tasks.patch("t1", { colour: "blue" });
+    await b.tasks.insert("t1", { title: "Sail", owner: undefined, at: { x: 2 } });
+  });
+  for (const it of [a, b]) assert.deepEqual(it.tasks.get("t1"), { title: "Sail", colour: "blue", at: { x: 2, y: 1 } });
+  await apart(() => a.tasks.replace("t1", { at: { x: 3 } }));
+  for (const it of [a, b]) assert.deepEqual(it.tasks.get("t1"), { at: { x: 3 } });
+});
+
 test("wrong records and wrong queries say what is wrong", async (t) => {
   const { a } = await pair(t, { tasks: table() });
   await a.tasks.insert("t1", { due: 1 });

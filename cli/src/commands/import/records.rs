@@ -4,7 +4,7 @@ use rejoin::core::crdt::{Hold, TableView};
 use rejoin::core::engine::WriteError;
 use rejoin::core::limits::RECORD_WRITES;
 use rejoin::core::row::{FieldEdit, Fields, Kind, WriteRows};
-use rejoin::core::value::field;
+use rejoin::core::value::{field, keep_unnamed};
 use rejoin::{Error, Result, Space, Value};
 use serde_json::json;
 
@@ -61,8 +61,12 @@ impl RecordWriter {
             }
         }
         let mut edits = Vec::new();
-        for field in fields {
+        for mut field in fields {
             let stored = old.as_ref().and_then(|old| old.get(&field.name));
+            // A cell is the whole value of its field. JSON names each entry of a nested map.
+            if let (Some(stored), Some(new), None) = (stored, &mut field.value, &field.cell) {
+                *new = keep_unnamed(stored, new);
+            }
             if !is_same(stored, &field) {
                 edits.push(FieldEdit::of(&field.name, field.value));
             } else if self.force {

@@ -44,6 +44,10 @@ pub(super) async fn table(
             let change = Change::Insert(words::record(&asked.fields, as_text)?);
             named.write(asked, change, receipt, answer).await?
         }
+        Table::Replace(asked) => {
+            let change = Change::Replace(words::record(&asked.fields, as_text)?);
+            named.write(asked, change, receipt, answer).await?
+        }
         Table::Patch(asked) => {
             named.write(&asked.write, Change::Patch(words::edits(asked, as_text)?), receipt, answer).await?
         }

@@ -142,6 +142,21 @@ fn an_admin_creates_and_joins_spaces() {
 }
 
 #[test]
+fn a_put_keeps_other_fields_unless_it_replaces() {
+    let Hub { client, .. } = &Hub::open();
+    client.send("PUT tables/t/t1", r#"{"colour": "red", "at": {"x": 1, "y": 1}}"#).ok();
+    let body = r#"{"at": {"x": 2}}"#;
+    client.once("k", "PUT tables/t/t1", body).ok();
+    assert_eq!(
+        client.get("tables/t/t1").ok()["record"],
+        json!({ "colour": "red", "at": { "x": 2, "y": 1 } })
+    );
+    client.once("k", "PUT tables/t/t1?replace=true", body).problem(422, "key-reused", "");
+    client.send("PUT tables/t/t1?replace=true", body).ok();
+    assert_eq!(client.get("tables/t/t1").ok()["record"], json!({ "at": { "x": 2 } }));
+}
+
+#[test]
 fn records_are_patched_and_selected_in_pages() {
     let Hub { client, home, .. } = &Hub::open();
     for n in 0..12 {

@@ -33,6 +33,26 @@ fn edits_of_different_fields_on_two_devices_all_stay() {
     assert_eq!(record(ada, "board/t t1"), merged, "a forced write wins over the removal");
 }
 
+/// Regression: `insert` dropped the fields of newer apps.
+#[test]
+fn only_replace_and_unset_drop_fields() {
+    let home = Home::with_space("board");
+    let batch = |verb: &str| format!(r#"{{"table": "t", "{verb}": "t1", "record": {{"at": {{"x": 2}}}}}}"#);
+    let (kept, dropped) = (json!({ "colour": "red", "at": { "x": 2, "y": 1 } }), json!({ "at": { "x": 2 } }));
+    for (line, input, wanted) in [
+        ("table insert board/t t1 at/x=2", String::new(), &kept),
+        ("batch board", batch("insert"), &kept),
+        ("import board/t -", r#"[{"key": "t1", "record": {"at": {"x": 2}}}]"#.into(), &kept),
+        ("table replace board/t t1 at/x=2", String::new(), &dropped),
+        ("batch board", batch("replace"), &dropped),
+        (r#"table patch board/t t1 at={"x":2} --unset colour"#, String::new(), &dropped),
+        ("import board/t - --key id", "id,colour,at\nt1,,\"{\"\"x\"\":2}\"\n".into(), &dropped),
+    ] {
+        home.ask("table replace board/t t1 colour=red at/x=1 at/y=1");
+        assert_eq!((home.piped(line, input).code, &record(&home, "board/t t1")), (0, wanted), "{line}");
+    }
+}
+
 #[test]
 fn a_mistake_is_named_and_writes_nothing() {
     let home = Home::with_space("board");

@@ -31,7 +31,7 @@ use crate::row::record::value_at;
 use crate::row::{
     DataError, Entry, FieldEdit, Fields, Kind, Object, ReadRows, RowKey, Stamp, StampedRecord, WriteRows,
 };
-use crate::value::{Value, decode_element};
+use crate::value::{Value, decode_element, keep_unnamed};
 
 /// Records by key. Concurrent edits of different fields all stay. See the [module page](crate::crdt).
 #[derive(Clone, Debug)]
@@ -130,6 +130,31 @@ impl TableView {
         edits: Vec<FieldEdit>,
     ) -> Result<(), W::Error> {
         self.write(rows, key, edits, Mode::Insert).map(drop)
+    }
+
+    /// Like [`Self::insert_known`], for a writer without a type. It knows the `fields`, and those that it has `removed`.
+    ///
+    /// A nested map keeps the entries that the writer does not name.
+    pub fn insert_named<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        key: &Value,
+        mut fields: Fields,
+        removed: &[String],
+    ) -> Result<(), W::Error> {
+        let (mut edits, mut is_whole) = (Vec::new(), true);
+        for (name, old) in self.get(rows, key)?.unwrap_or_default() {
+            match fields.get_mut(&name) {
+                Some(new) => *new = keep_unnamed(&old, new),
+                None if removed.contains(&name) => edits.push(FieldEdit::of(&name, None)),
+                None => is_whole = false,
+            }
+        }
+        if is_whole {
+            return self.insert(rows, key, fields);
+        }
+        edits.extend(fields.into_iter().map(|(name, value)| FieldEdit::of(&name, Some(value))));
+        self.insert_known(rows, key, edits)
     }
 
     /// Changes fields of a record. Writes nothing and returns `false` if there is no such record.
