@@ -46,7 +46,7 @@ fn only_replace_and_unset_drop_fields() {
         ("table replace board/t t1 at/x=2", String::new(), &dropped),
         ("batch board", batch("replace"), &dropped),
         (r#"table patch board/t t1 at={"x":2} --unset colour"#, String::new(), &dropped),
-        ("import board/t - --key id", "id,colour,at\nt1,,\"{\"\"x\"\":2}\"\n".into(), &dropped),
+        ("import board/t -", "key,colour,at\nt1,,\"{\"\"x\"\":2}\"\n".into(), &dropped),
     ] {
         home.ask("table replace board/t t1 colour=red at/x=1 at/y=1");
         assert_eq!((home.piped(line, input).code, &record(&home, "board/t t1")), (0, wanted), "{line}");
@@ -109,6 +109,25 @@ fn a_batch_writes_records_all_or_none() {
         home.ask("table ls board/t"),
         json!([{ "key": 1, "record": first }, { "key": "t3", "record": {} }])
     );
+}
+
+#[test]
+fn a_table_lists_its_own_holds_and_the_keeper_of_a_duplicate() {
+    let home = Home::with_space("board");
+    for line in ["insert board/zones z1 n=1", "insert board/a old zone=z1", "insert board/a new zone=z1"] {
+        home.ask(&format!("table {line}"));
+    }
+    assert_eq!(
+        home.ask("table holds board/a zone board/zones"),
+        json!([{ "field": "zone", "holds": "zones" }])
+    );
+    assert_eq!(home.ask("table holds board/zones"), json!([]));
+    home.line("table holds board/a zone board/a --drop").noted("did not hold board/a");
+    assert_eq!(
+        home.ask("table duplicates board/a zone"),
+        json!([{ "value": "z1", "keeper": "old", "others": ["new"] }])
+    );
+    home.line("table rm board/a none").noted("there was nothing");
 }
 
 /// Regression: a merge gives the map's entries new times, so the next `adopt` replaced the table's edits with them.
