@@ -1,8 +1,10 @@
-//! Events for operators: retired replica ids, forks, and stores that failed or were quarantined.
+//! Events for operators: retired replica ids, forks, stores that failed or were quarantined, and devices that need an update.
 
 use std::path::PathBuf;
 
 use rejoin_core::engine::Event;
+
+use crate::Outdated;
 
 /// Something that happened to a space since it was opened.
 #[derive(Clone, Debug, PartialEq)]
@@ -22,6 +24,8 @@ pub enum What {
     Quarantined(Quarantined),
     /// An event of the sync engine.
     Engine(Event),
+    /// This device or a peer lacks a feature of the space, and needs an update. Each such notice comes once.
+    Outdated(Outdated),
 }
 
 /// A damaged file that was moved aside.

@@ -13,6 +13,8 @@ use crate::{Error, Result, Space};
 
 /// The longest time between two checks. A large sync makes progress without news.
 const CHECK_EVERY: Duration = Duration::from_millis(200);
+/// A device that lacks a required feature waits only this long for data. A sync in progress may still take the requirement back.
+const REFUSED_AFTER: Duration = Duration::from_secs(1);
 
 impl Space {
     /// Whether this device has joined the space and is still waiting for its data. Reads may miss rows until then.
@@ -31,7 +33,8 @@ impl Space {
     /// ```
     ///
     /// # Errors
-    /// [`Error::NotJoined`] if no data arrives for as long as `patience`. The space stays, and goes on trying.
+    /// [`Error::NotJoined`] if no data arrives for as long as `patience`, or if this device needs an update first.
+    /// The space stays, and goes on trying.
     pub async fn joined(&self, patience: Duration) -> Result<()> {
         let (mut news, mut carried, mut moved_at) = (self.news(), self.carried(), Instant::now());
         while self.is_joining()? {
@@ -39,12 +42,22 @@ impl Space {
                 moved_at = Instant::now();
             } else if moved_at.elapsed() >= patience {
                 return Err(Error::NotJoined { after: patience, why: self.why_not_joined()? });
+            } else if moved_at.elapsed() >= REFUSED_AFTER
+                && let Some(why) = self.why_outdated()?
+            {
+                return Err(Error::NotJoined { after: REFUSED_AFTER, why });
             }
             if let Ok(Ok(News::Closed)) = timeout(CHECK_EVERY, news.recv()).await {
                 return Err(Error::node_closed());
             }
         }
         self.settled().await
+    }
+
+    /// The required feature that this device lacks, in words.
+    fn why_outdated(&self) -> Result<Option<String>> {
+        let own = self.summary()?.outdated.into_iter().find(|it| it.peer.is_none() && it.is_required);
+        Ok(own.map(|it| format!("this device needs an update of rejoin, for the feature `{}`", it.feature)))
     }
 
     fn why_not_joined(&self) -> Result<String> {

@@ -18,6 +18,7 @@ mod copy;
 mod documents;
 mod error;
 mod explain;
+mod features;
 mod feed;
 mod fork_conflicts;
 mod handles;
@@ -57,6 +58,7 @@ mod workflow;
 #[doc = include_str!("../docs/types/index.md")]
 #[doc = include_str!("../docs/types/table.md")]
 #[doc = include_str!("../docs/types/values.md")]
+#[doc = include_str!("../docs/versions.md")]
 mod pages {}
 
 pub use batch::Batch;
@@ -101,6 +103,7 @@ pub use rejoin_core::{Causality, DeviceKey, Token, Value, VersionVector};
 pub use rejoin_net as net;
 #[cfg(not(target_family = "wasm"))]
 pub use rejoin_net::backup::{BackupError, Progress, Saved};
+pub use rejoin_net::features::{Feature, Outdated};
 pub use rejoin_net::replica::{
     Delay, DelayReason, Difference, Missing, Standing, Status, Summary, SyncReport,
 };

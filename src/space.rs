@@ -1,6 +1,7 @@
 //! A space: the unit of data that devices share and sync.
 
 use std::any::Any;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use rejoin_core::engine::{ReadError, Reader};
@@ -195,34 +196,45 @@ impl Space {
 
     /// Watches the incidents since the space was opened: events that an operator may want to know about.
     pub fn incidents(&self) -> Watch<Vec<Incident>> {
-        let space = self.clone();
-        Watch::new(
-            &self.0.replica,
-            |news| matches!(news, News::Event(_)),
-            move || {
-                let first = space.0.quarantined.iter().map(|it| What::Quarantined(it.clone()));
-                let mut incidents: Vec<Incident> = first.map(|what| Incident { number: 0, what }).collect();
-                let before = incidents.len() as u64;
-                let events = space.0.replica.events().into_iter();
-                incidents.extend(
-                    events.map(|(number, event)| Incident {
-                        number: before + number,
-                        what: What::Engine(event),
-                    }),
-                );
-                Ok(incidents)
-            },
-        )
+        let (space, replica) = (self.clone(), self.0.replica.clone());
+        let notices = AtomicUsize::new(replica.notices().len());
+        let wants = move |news: &News| match news {
+            News::Peers => {
+                let now = replica.notices().len();
+                notices.swap(now, Ordering::Relaxed) != now
+            }
+            news => matches!(news, News::Event(_)),
+        };
+        Watch::new(&self.0.replica, wants, move || Ok(space.list_incidents()))
+    }
+
+    fn list_incidents(&self) -> Vec<Incident> {
+        let first = self.0.quarantined.iter().map(|it| What::Quarantined(it.clone()));
+        let mut incidents: Vec<Incident> = first.map(|what| Incident { number: 0, what }).collect();
+        let before = incidents.len() as u64;
+        for (number, event) in self.0.replica.events() {
+            incidents.push(Incident { number: before + number, what: What::Engine(event) });
+        }
+        for (number, mut outdated) in self.0.replica.notices() {
+            self.name_outdated(std::slice::from_mut(&mut outdated));
+            let at = incidents.partition_point(|incident| incident.number < before + number);
+            incidents.insert(at, Incident { number: before + number, what: What::Outdated(outdated) });
+        }
+        incidents
     }
 
     /// Returns the part of the [`Status`] that is cheap enough to show all the time.
     pub fn summary(&self) -> Result<Summary> {
-        Ok(self.0.replica.summary()?)
+        let mut summary = self.0.replica.summary()?;
+        self.name_outdated(&mut summary.outdated);
+        Ok(summary)
     }
 
     /// Returns the root, the counters and the peers of the space.
     pub fn status(&self) -> Result<Status> {
-        Ok(self.0.replica.status()?)
+        let mut status = self.0.replica.status()?;
+        self.name_outdated(&mut status.outdated);
+        Ok(status)
     }
 
     /// Returns how many rows the open streams have sent and received. Use it to show the progress of a sync.

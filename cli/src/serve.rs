@@ -1,6 +1,6 @@
 //! `rejoin serve`: runs a node, and prints its addresses and incidents.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 
 use crate::agreeing::Agreeing;
 use crate::arguments::{self, Serve};
+use crate::commands::describe_outdated;
 use crate::failure::{Failure, LOCK_PAUSE, LOCK_RETRIES, talk};
 use crate::observe::{self, Endpoint};
 use crate::phrases;
@@ -28,6 +29,9 @@ const EVERYWHERE: [&str; 3] = ["/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1
 const FIRST: Duration = Duration::from_secs(3);
 /// The time between two checks for new incidents.
 const LOOK: Duration = Duration::from_millis(500);
+
+/// Warnings about outdated devices that are remembered. After that many, each may be printed again.
+const WARNED: usize = 65_536;
 
 /// Spaces that the first line names.
 const NAMED: usize = 20;
@@ -232,6 +236,7 @@ fn in_words(event: &Value) -> String {
                 ["limit", "waiting"].map(|field| event[field].as_u64().unwrap_or_default());
             format!("Warning: {}", phrases::node_is_full(limit, waiting))
         }
+        "outdated" => format!("Warning: {}", text("text")),
         "refused" => format!("Waiting for a turn at {}: {}", text("peer"), text("why")),
         "quarantined" => format!(
             "The file of {} was damaged ({}). It was moved to {}, and the data is fetched again from peers; run `rejoin doctor` for details.",
@@ -247,7 +252,7 @@ fn in_words(event: &Value) -> String {
 async fn tell_incidents(node: &Node, listens: &Notify, reader: Reader) {
     // The timeout covers a node that cannot listen.
     let _ = tokio::time::timeout(FIRST, listens.notified()).await;
-    let mut told = BTreeMap::new();
+    let (mut told, mut warned) = (BTreeMap::new(), HashSet::new());
     loop {
         // A space that has slept numbers its incidents from 0 again.
         let mut before = std::mem::take(&mut told);
@@ -257,9 +262,18 @@ async fn tell_incidents(node: &Node, listens: &Notify, reader: Reader) {
             for Incident { number, what } in space.incidents().get().unwrap_or_default() {
                 if number >= *seen {
                     *seen = number + 1;
+                    // A space reports a device again each time it wakes.
+                    if let What::Outdated(it) = &what
+                        && !warned.insert((space.id(), it.peer, it.feature.to_string(), it.is_required))
+                    {
+                        continue;
+                    }
                     reader.tell(&describe(space.name(), &what));
                 }
             }
+        }
+        if warned.len() > WARNED {
+            warned.clear();
         }
         tokio::time::sleep(LOOK).await;
     }
@@ -330,6 +344,11 @@ fn describe(space: &str, what: &What) -> Value {
         }
         What::Engine(Event::Held { removed, .. }) => {
             json!({ "event": "held", "space": space, "removed": removed })
+        }
+        What::Outdated(outdated) => {
+            let mut event = describe_outdated(space, outdated);
+            (event["event"], event["space"]) = ("outdated".into(), space.into());
+            event
         }
         What::Engine(Event::Diverged { .. }) => json!({ "event": "diverged", "space": space }),
         other => json!({ "event": "other", "space": space, "what": format!("{other:?}") }),

@@ -9,6 +9,7 @@
 //! | [`keys`] | the device's secret and the keys derived from it |
 //! | [`replica`] | one space on this device: its engine, store, streams and driver loop |
 //! | [`network`] | peers, streams and gossip of each space, independent of the transport |
+//! | [`features`] | what older versions lack, and which device needs an update |
 //! | [`machine`] | the limits of this machine |
 //! | [`host`] | tasks and time, natively and in a page |
 //! | [`swarm`] | libp2p: connections, discovery, gossip and redialling |
@@ -18,6 +19,7 @@
 #[cfg(not(target_family = "wasm"))]
 pub mod backup;
 mod clock;
+pub mod features;
 pub mod host;
 pub mod keys;
 pub mod machine;

@@ -27,6 +27,16 @@ impl Default for Patience {
 pub(crate) const MESH: u8 = 0xfe;
 pub(crate) const FIRST_MESH_FRAME: [u8; 3] = [MESH, 0, 0];
 
+/// A gateway sends this and an [edition](crate::features) to its node, before the first frame of an older peer.
+pub(crate) const OLDER: [u8; 2] = [0xfd, 2];
+
+/// Lowers the edition of a stream if a frame says so, and returns whether it is such a frame.
+pub(crate) fn take_edition(frame: &[u8], edition: &mut u8) -> bool {
+    let Some(&[older]) = frame.strip_prefix(&OLDER) else { return false };
+    *edition = older.min(*edition);
+    true
+}
+
 /// Initial capacity of a frame's buffer. A claimed length alone allocates no more than this.
 const FIRST_BYTES: usize = 16 * 1024;
 

@@ -17,6 +17,7 @@ use rejoin_net::host::SystemTime;
 use rejoin_net::keys::{KeyError, random};
 use rejoin_net::replica::{Keep, Membership, News, NotChanged, Replica};
 
+pub(crate) use names::renamed;
 pub use revoke::Adoptable;
 
 use crate::place::{Facts, fact};

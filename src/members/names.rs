@@ -45,7 +45,7 @@ pub(super) fn are_in(news: &News) -> bool {
 }
 
 /// Lists members under their current names.
-pub(super) fn renamed(replica: &Replica, list: fn(&Members) -> Vec<Member>) -> Vec<Member> {
+pub(crate) fn renamed(replica: &Replica, list: fn(&Members) -> Vec<Member>) -> Vec<Member> {
     let Some(mut listed) = replica.members(|members, _| list(members)) else { return Vec::new() };
     let mut names = Vec::new();
     // If the store cannot be read, members keep their first names.

@@ -184,3 +184,15 @@ async fn two_tabs_with_one_lease_lose_no_write_and_report_the_fork() {
     let told = [&first, &second].map(|tab| tab.space.incidents().get().expect("open").len());
     assert!(told.iter().sum::<usize>() > 0, "one tab reports its new id");
 }
+
+/// Only the storing node can keep a tab's writes, so a feature that both lack must not part them.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_tab_goes_on_storing_after_a_later_version_has_required_a_feature() {
+    let house = House::new().await;
+    house.space.map("rejoin/features").put("moves".to_owned(), true).await.expect("written");
+    let tab = house.tab(2, 1).await;
+    house.link(&tab);
+    tab.space.counter("likes").add(1).await.expect("written");
+    equal(&house.space, &tab.space).await;
+    assert_eq!(house.space.counter("likes").get().expect("read"), 1);
+}

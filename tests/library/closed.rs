@@ -7,7 +7,7 @@ use rejoin::core::members::gate::Refusal;
 use rejoin::{Error, Grant, Node, Role, Space, Ticket};
 use tempfile::TempDir;
 
-use crate::{PATIENCE, equal, folder};
+use crate::{PATIENCE, equal, folder, until};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -30,14 +30,6 @@ fn names(space: &Space) -> Vec<(String, Role)> {
 }
 
 /// Polls until the condition holds.
-async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = tokio::time::Instant::now() + PATIENCE;
-    while !is_so() {
-        assert!(tokio::time::Instant::now() < deadline, "{what}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn only_members_can_access_a_closed_space() {
     let folder = folder();

@@ -68,14 +68,14 @@ impl Host for Post {
     }
 }
 
-struct Page {
-    node: Node,
+pub(crate) struct Page {
+    pub(crate) node: Node,
     gateway: Gateway,
     kept: Arc<Mutex<Vec<Kept>>>,
 }
 
 impl Page {
-    async fn open() -> Self {
+    pub(crate) async fn open() -> Self {
         let keys = Keys::of(random().expect("random bytes"), [0; 16]);
         let (post, mut said) = mpsc::channel(100_000);
         let kept: Arc<Mutex<Vec<Kept>>> = Arc::default();
@@ -114,7 +114,7 @@ impl Page {
         timeout(PATIENCE, looking).await.unwrap_or_else(|_| panic!("{what}: {:?}", self.kept));
     }
 
-    async fn join(&self, ticket: &Ticket) -> Space {
+    pub(crate) async fn join(&self, ticket: &Ticket) -> Space {
         self.gateway.host(ticket.space());
         self.node.join(ticket).await.expect("joined")
     }
@@ -123,7 +123,7 @@ impl Page {
         self.gateway.host(space);
     }
 
-    async fn close(self) {
+    pub(crate) async fn close(self) {
         self.node.close().await.expect("closes");
         self.gateway.close().await;
     }

@@ -10,6 +10,7 @@ mod consistency;
 mod documents;
 mod dormant;
 mod expiry;
+mod features;
 mod fenced;
 mod folds;
 mod gateway;
@@ -76,6 +77,14 @@ fn refused<T>(outcome: rejoin::Result<T>, words: &str) {
 
 fn folder() -> TempDir {
     tempfile::tempdir().expect("a folder")
+}
+
+async fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let deadline = tokio::time::Instant::now() + PATIENCE;
+    while !is_so() {
+        assert!(tokio::time::Instant::now() < deadline, "{what}");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
 }
 
 /// Waits until both replicas have the same root.

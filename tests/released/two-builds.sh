@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Syncs two builds of the command over loopback: two-builds.sh RELEASED NEW [FOLDER].
 # Each build hosts an open and a closed space, and the other one joins them. Then release 0.1.0 passes tables on.
-# What it stored of them is recorded in FOLDER.
+# Last, a space requires a feature that the release lacks. What the release stored of the tables is recorded in FOLDER.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'kill $(jobs -p) 2> /dev/null; wait; rm -rf "$folder"' EXIT
@@ -85,8 +85,31 @@ pass_tables() {
     cp -r "$folder/released" "$folder/backup" "$2"
 }
 
+# A required feature keeps all data from the first build, until the second one replaces it.
+require_feature() {
+    local space=$2 old=("$1" --data "$folder/behind-$2" --within 60) new=("$program" --data "$folder/ahead-$2" --within 60) address
+    "${new[@]}" new $space ${3:-}
+    serve "${new[@]}"
+    address=$(sed -n '1s/.*"addr":"\([^"]*\)".*/\1/p' "$log")
+    "${old[@]}" join "$("${new[@]}" ticket $space | tail -n 1)"
+    "${old[@]}" sync $space "$address"
+    "${new[@]}" require $space text 2> /dev/null
+    "${new[@]}" counter add $space/likes 1
+    "${old[@]}" counter add $space/likes 10
+    if ! "$1" require --help &> /dev/null; then
+        expect "$("${old[@]}" sync $space "$address" 2>&1 | grep -c Incompatible)" 1
+        expect "$("${old[@]}" counter get $space/likes) $("${new[@]}" counter get $space/likes)" "10 1"
+        expect "$("${new[@]}" status | grep -c '^warning: .* requires the feature `text`')" 1
+    fi
+    "$program" "${old[@]:1}" sync $space "$address"
+    expect "$("$program" "${old[@]:1}" counter get $space/likes) $("${new[@]}" counter get $space/likes)" "11 11"
+}
+
 transport=tcp/0 meet "$1" "$2" 1 > /dev/null
 transport=udp/0/quic-v1 meet "$2" "$1" 2 > /dev/null
 echo "both builds sync open and closed spaces, as host and as guest"
 transport=tcp/0 program=$2 pass_tables "$1" "${3:-}" > /dev/null
 echo "the first build stores, proves, backs up and passes on tables"
+transport=tcp/0 program=$2 require_feature "$1" open > /dev/null
+transport=tcp/0 program=$2 require_feature "$1" closed --closed > /dev/null
+echo "a device that lacks a required feature syncs after its update, and loses nothing"

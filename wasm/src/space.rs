@@ -5,7 +5,7 @@ use rejoin::core::engine::Event;
 use rejoin::core::id::ReplicaId;
 use rejoin::core::row::RowKey;
 use rejoin::net::replica::{News, RecvError};
-use rejoin::{Grant, Incident, Space as Inner, Token, What};
+use rejoin::{Feature, Grant, Incident, Outdated, Space as Inner, Token, What};
 use wasm_bindgen::prelude::wasm_bindgen;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::spawn_local;
@@ -163,6 +163,20 @@ impl Space {
         Written::of(self.0.set_voters(&voters.collect::<Result<Vec<_>>>()?))
     }
 
+    /// Returns the names of the features that the space requires.
+    pub fn required(&self) -> Result<Vec<String>> {
+        at::outside(&self.0)?;
+        Ok(self.0.required().map_err(thrown)?.iter().map(|feature| feature.name().into()).collect())
+    }
+
+    /// Requires a feature of all devices, or takes that back.
+    #[wasm_bindgen(js_name = setRequired)]
+    pub fn set_required(&self, name: &str, is_required: bool) -> Result<Written> {
+        at::outside(&self.0)?;
+        let feature = Feature::from(name);
+        Written::of(if is_required { self.0.require(feature) } else { self.0.stop_requiring(feature) })
+    }
+
     /// Returns a ticket with which any device can join.
     pub fn ticket(&self) -> Promise {
         let space = self.0.clone();
@@ -206,6 +220,9 @@ impl Space {
         set(&object, "isLeft", &self.0.is_isolated().map_err(thrown)?.into());
         set(&object, "replicas", &number(status.replicas as u64));
         set(&object, "peers", &peers.collect::<Array>().into());
+        if !status.outdated.is_empty() {
+            set(&object, "outdated", &outdated(&status.outdated, self.0.name()));
+        }
         Ok(object.into())
     }
 
@@ -222,7 +239,7 @@ impl Space {
         at::outside(&self.0)?;
         let incidents = self.0.incidents().get().map_err(thrown)?;
         let entry = |incident: &Incident| {
-            let (code, text) = in_words(&incident.what);
+            let (code, text) = in_words(&incident.what, self.0.name());
             JsValue::from(Array::of3(&code.into(), &text.into(), &JsValue::from_f64(incident.number as f64)))
         };
         Ok(incidents.iter().map(entry).collect())
@@ -284,7 +301,22 @@ impl Space {
     }
 }
 
-fn in_words(what: &What) -> (&'static str, String) {
+fn outdated(all: &[Outdated], space: &str) -> JsValue {
+    let describe = |outdated: &Outdated| {
+        let object = Object::new();
+        set(&object, "peer", &outdated.peer.map_or(JsValue::NULL, |peer| peer.to_string().into()));
+        set(&object, "feature", &outdated.feature.name().into());
+        set(&object, "required", &outdated.is_required.into());
+        set(&object, "text", &outdated.describe(space).into());
+        JsValue::from(object)
+    };
+    all.iter().map(describe).collect::<Array>().into()
+}
+
+fn in_words(what: &What, space: &str) -> (&'static str, String) {
+    if let What::Outdated(outdated) = what {
+        return ("OUTDATED", outdated.describe(space));
+    }
     let What::Engine(event) = what else {
         return ("QUARANTINED", "the stored space was damaged: it is empty until a peer syncs it".into());
     };

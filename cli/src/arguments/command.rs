@@ -187,6 +187,19 @@ the ids of others.")]
         #[arg(long, conflicts_with = "peers")]
         none: bool,
     },
+    /// Stop syncing a space with devices that lack a feature.
+    #[command(after_help = "\
+Without this, an older device stores and passes on data that it cannot show. With it, that device gets and gives nothing until it is \
+updated, and no change is lost. An old hub is cut off too: `rejoin status` names the devices to update first.")]
+    Require {
+        /// The space's name, or the start of its id.
+        space: String,
+        /// The feature: table, fenced or text. Without one, the required features are printed.
+        feature: Option<String>,
+        /// Let devices without the feature sync again.
+        #[arg(long, requires = "feature")]
+        off: bool,
+    },
     /// List the healthy instances of a service that apps registered.
     Services {
         /// The space's name, or the start of its id.
@@ -433,7 +446,9 @@ impl Command {
             Self::Batch(Batch { space, .. }) | Self::Lost { space, .. } | Self::Record { space } => {
                 Some(space)
             }
-            Self::Voters { space, .. } | Self::Services { space, .. } => Some(space),
+            Self::Voters { space, .. } | Self::Services { space, .. } | Self::Require { space, .. } => {
+                Some(space)
+            }
             Self::Undo { space, .. } | Self::Redo { space } | Self::Here { space, .. } => Some(space),
             Self::Adopt(Adopt { space, .. })
             | Self::Rename { space, .. }

@@ -258,6 +258,8 @@ diff 12D3..cdefgh
 diff cdefgh --json
 voters board
 voters board 12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN
+require board table
+require board table --off
 services board printer
 services board printer --json
 verify

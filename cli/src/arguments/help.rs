@@ -14,7 +14,7 @@ const COMMON: [&str; 10] =
 
 /// Every command, by task.
 const TASKS: [(&str, &[&str]); 10] = [
-    ("Create and share", &["new", "ticket", "join", "serve", "sync", "fleet"]),
+    ("Create and share", &["new", "ticket", "join", "serve", "sync", "fleet", "require"]),
     (
         "Read and write",
         &["table", "map", "counter", "bounded", "set", "register", "list", "log", "queue", "doc"],

@@ -50,6 +50,14 @@ pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
                 &format!("`rejoin lost {name}` lists them, and --forget clears the list"),
             )
         }));
+        let outdated = space.summary().map(|summary| summary.outdated).unwrap_or_default();
+        for outdated in outdated.iter().filter(|outdated| outdated.is_required) {
+            checks.push(Check::wrong(
+                "versions",
+                outdated.describe(name),
+                "sync resumes by itself after the update",
+            ));
+        }
         if space.role().is_none() && space.genesis().ok().flatten().is_some() {
             let found =
                 format!("{name} was created with another device key, and this one has no rights there");

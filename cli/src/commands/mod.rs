@@ -14,6 +14,7 @@ mod doctor;
 mod documents;
 mod explain;
 mod export;
+mod features;
 mod feed;
 mod fenced;
 mod fleet;
@@ -46,6 +47,7 @@ use crate::failure::Failure;
 use crate::input;
 use crate::request::Request;
 pub(crate) use check::Check;
+pub(crate) use features::describe_outdated;
 
 /// Runs a command.
 pub(crate) async fn run(node: &Node, request: &Request, answer: &mut Answer<'_>) -> Result<(), Failure> {
@@ -169,6 +171,10 @@ async fn perform(
         Command::Diff { peer, limit } => explain::diff(node, peer, *limit, answer)?,
         Command::Voters { space, peers, none } => {
             status::voters(node, space, (peers, *none), receipt, answer).await?;
+        }
+        Command::Require { space, feature, off } => {
+            features::require(node, space, (feature.as_deref(), *off), (receipt, request.json), answer)
+                .await?;
         }
         Command::Services { space, name } => status::services(node, space, name, answer)?,
         Command::Verify { what } => status::verify(node, what.as_deref(), answer).await?,

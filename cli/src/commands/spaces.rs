@@ -63,6 +63,7 @@ pub(super) async fn join(
     if wait {
         super::progress::with_rows(&space, space.joined(Duration::from_secs(within)), answer).await?;
     }
+    super::features::note_outdated(&space, answer);
     answer.say(joined);
     Ok(())
 }

@@ -1,12 +1,13 @@
 //! Commands that report state: sync status, peers, presence, voters, services and store integrity.
 
 use rejoin::core::SpaceId;
-use rejoin::{Asleep, Error, Node, Peer, PeerId, Service, Space, Status};
+use rejoin::{Asleep, Error, Feature, Node, Outdated, Peer, PeerId, Service, Space, Status};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use super::authors::with_member;
 use super::confirm::settle;
+use super::features::describe_outdated;
 use super::progress::with_progress;
 use super::resolve::{self, awake};
 use crate::answer::{Answer, Unit};
@@ -52,7 +53,7 @@ pub(super) fn status(node: &Node, answer: &mut Answer<'_>) {
 fn space(node: &Node, space: &Space) -> Result<Value, Error> {
     let status = space.status()?;
     let Status { space: id, root, rows, staged, replicas, unsynced, unsynced_since, .. } = status;
-    let Status { stats, gossip_in, bytes_in, bytes_out, peers, .. } = status;
+    let Status { stats, gossip_in, bytes_in, bytes_out, peers, outdated, .. } = status;
     let mut described = json!({
         "name": space.name(),
         "id": id.to_string(),
@@ -75,8 +76,14 @@ fn space(node: &Node, space: &Space) -> Result<Value, Error> {
         "bulk_started": stats.bulk_started,
         "bulk_committed": stats.bulk_committed,
         "forks": stats.forks,
-        "peers": peers.iter().map(|it| peer(node, space, it)).collect::<Vec<_>>(),
+        "peers": peers.iter().map(|it| peer(node, space, it, &outdated)).collect::<Vec<_>>(),
     });
+    if !outdated.is_empty() {
+        described["outdated"] = outdated.iter().map(|it| describe_outdated(space.name(), it)).collect();
+    }
+    if let required @ [_, ..] = &space.required()?[..] {
+        described["requires"] = required.iter().map(Feature::name).collect();
+    }
     if space.is_joining()? {
         described["joining"] = json!({ "addresses": space.known_peers()?.len() });
     }
@@ -115,8 +122,8 @@ pub(super) fn here(
     Ok(())
 }
 
-fn peer(node: &Node, space: &Space, peer: &Peer) -> Value {
-    let described = json!({
+fn peer(node: &Node, space: &Space, peer: &Peer, outdated: &[Outdated]) -> Value {
+    let mut described = json!({
         "peer": peer.peer.to_string(),
         "addr": peer.address.as_ref().map(ToString::to_string),
         "connected": peer.online,
@@ -132,6 +139,10 @@ fn peer(node: &Node, space: &Space, peer: &Peer) -> Value {
         "delay": peer.delay.map(|delay| json!({ "until": delay.until, "why": delay.why.to_string() })),
         "parted": peer.parted,
     });
+    let lacks = outdated.iter().filter(|it| it.peer == Some(peer.peer));
+    if lacks.clone().next().is_some() {
+        described["outdated"] = lacks.map(|it| describe_outdated(space.name(), it)).collect();
+    }
     with_member(space, &peer.peer, described)
 }
 
@@ -139,9 +150,8 @@ pub(super) fn peers(node: &Node, answer: &mut Answer<'_>) {
     let mut all = Vec::new();
     for space in awake(node) {
         // A space with a failed store has no peers. `status` reports the failure.
-        for mut described in
-            space.status().iter().flat_map(|status| &status.peers).map(|it| peer(node, &space, it))
-        {
+        let Ok(status) = space.status() else { continue };
+        for mut described in status.peers.iter().map(|it| peer(node, &space, it, &status.outdated)) {
             described["space"] = space.name().into();
             all.push(described);
         }

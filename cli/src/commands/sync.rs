@@ -57,6 +57,7 @@ pub(super) async fn sync(
     if let Some(words) = super::doctor::lost_tries(&space) {
         answer.note(format!("{words}; `rejoin lost {}` lists them", space.name()));
     }
+    super::features::note_outdated(&space, answer);
     answer.say(json!({
         "bytes": report.bytes,
         "round_trips": report.round_trips,

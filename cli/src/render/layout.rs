@@ -94,7 +94,7 @@ pub(crate) fn of(command: &Command, json: bool) -> Render {
         Command::Peers => Render::Peers,
         Command::Explain(_) => Render::Explained,
         Command::Diff { .. } => Render::Diff,
-        Command::Voters { .. } => Render::List,
+        Command::Voters { .. } | Command::Require { .. } => Render::List,
         Command::Services { .. } => Render::Table(&["address", "peer"]),
         Command::Verify { .. } => Render::Table(&["name", "id", "sound", "error"]),
         Command::Backup { .. } => Render::Saved,

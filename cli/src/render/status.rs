@@ -11,8 +11,12 @@ use crate::phrases::{are, count, node_is_full};
 
 pub(super) fn status(value: &Value, look: Look) -> String {
     let runs = !items(&value["addresses"]).is_empty();
-    let mut lines: Vec<String> =
-        items(&value["spaces"]).iter().map(|space| sentence(space, runs, look)).collect();
+    let mut lines = Vec::new();
+    for space in items(&value["spaces"]) {
+        lines.push(sentence(space, runs, look));
+        let notices = items(&space["outdated"]).iter().map(|outdated| plain(&outdated["text"]));
+        lines.extend(notices.map(|text| look.paint(Tone::Waits, &format!("warning: {text}"))));
+    }
     lines.extend(asleep(&value["asleep"], look));
     for space in items(&value["unusable"]) {
         let words = format!("cannot be used: {}", look.visible(plain(&space["error"])));
@@ -249,16 +253,31 @@ pub(super) fn peers(all: &[Value], look: Look) -> String {
             member(peer).map(|name| format!("\t{name}\t{}", plain(&peer["device"]))).unwrap_or_default()
         };
         return lines(&Value::from(all), |peer| {
-            format!("{}\t{}{}", cells(peer), standing(peer), named(peer))
+            format!("{}\t{}{}", cells(peer), standing_and_features(peer), named(peer))
         });
     }
     let row = |peer: &Value| {
         let way = if peer["relayed"] == true { "relayed" } else { "direct" };
-        vec![plain(&peer["space"]), short(peer), standing(peer), way.into(), plain(&peer["addr"])]
+        vec![
+            plain(&peer["space"]),
+            short(peer),
+            standing_and_features(peer),
+            way.into(),
+            plain(&peer["addr"]),
+        ]
     };
     let rows: Vec<Vec<String>> = all.iter().map(row).collect();
     let headings = ["space", "peer", "state", "way", "address"].map(str::to_owned);
     if rows.is_empty() { look.paint(Tone::Quiet, "none") } else { table(look, &headings, &rows) }
+}
+
+/// The state of one peer, and the features whose data it cannot show.
+fn standing_and_features(peer: &Value) -> String {
+    let lacks = items(&peer["outdated"]).iter().filter(|outdated| outdated["required"] != true);
+    match &lacks.map(|outdated| format!("`{}`", plain(&outdated["feature"]))).collect::<Vec<_>>()[..] {
+        [] => standing(peer),
+        lacks => format!("{}; lacks {}: update rejoin there", standing(peer), lacks.join(", ")),
+    }
 }
 
 /// The state of one peer. If other peers still see an offline peer, only the connection to it is broken.

@@ -41,6 +41,7 @@ mod directory;
 mod disk;
 mod doctor;
 mod errors;
+mod features;
 mod feed;
 mod fleet;
 mod gateway;

@@ -128,6 +128,8 @@ const SCRIPT: &[(&str, &[&str], Option<&str>)] = &[
     ("here-set", &["here", "board", "--set", "me"], None),
     ("here-clear", &["here", "board", "--clear"], None),
     ("here", &["here", "board"], None),
+    ("require", &["require", "board", "table"], None),
+    ("require-off", &["require", "board", "table", "--off"], None),
     ("voters-none", &["voters", "board"], None),
     ("voters", &["voters", "board", "12D3KooWDpJ7As7BWAwRMfu1VU2WCqNjvq387JEYKDBj4kx6nXTN"], None),
     ("services", &["services", "board", "printer"], None),

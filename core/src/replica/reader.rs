@@ -8,7 +8,7 @@ use crate::derived::index::{self, IndexSpec};
 use crate::id::{Dot, ReplicaId};
 use crate::replica::errors::ReadError;
 use crate::row::expiry::{is_expired, show_lasting};
-use crate::row::{DataError, Entry, Object, ReadRows, RowKey, VisitRows};
+use crate::row::{DataError, Entry, Kind, Object, ReadRows, RowKey, VisitRows};
 use crate::state::Overlay;
 use crate::state::indexes::Reach;
 use crate::state::recent::RecentRows;
@@ -106,6 +106,16 @@ impl<S: Store> Reader<'_, S> {
             show_lasting(key, entries, self.wall_ms, |entries| visit(key, entries));
             ControlFlow::Continue(())
         })
+    }
+
+    /// The lowest kind from `from` on that has a row, expired or not. It costs one seek.
+    pub fn first_kind(&self, from: Kind) -> Result<Option<Kind>, StoreError> {
+        let mut found = None;
+        self.overlay.scan_rows(&[], &[from.0], false, &mut |key, _| {
+            found = Some(key.kind());
+            ControlFlow::Break(())
+        })?;
+        Ok(found)
     }
 
     /// The rows that changed last. Its positions are [states](ReadRows::state).

@@ -18,6 +18,7 @@ use tracing::debug;
 
 use super::bridge::{Bridge, Carry};
 use super::{Arrival, Connected, Heard, Kept, MessageId, Network, NetworkError, Stream, message_id, topic};
+use crate::features::EDITION;
 use crate::host::{JoinHandle, spawn};
 use crate::wire;
 use crate::{Multiaddr, PeerId};
@@ -235,6 +236,13 @@ impl Gateway {
 async fn connect(there: Network, (peer, space): (PeerId, SpaceId), mut stream: Stream, first: Vec<u8>) {
     let opened = async {
         let mut other = there.open_stream(peer, space).await.map_err(io::Error::other)?;
+        // The node must know of an older peer before it answers that peer.
+        let edition = stream.edition.min(other.edition);
+        if edition < EDITION {
+            let near = if stream.edition == edition { &mut other } else { &mut stream };
+            let frame = [wire::OLDER[0], wire::OLDER[1], edition];
+            wire::write_within(near, &frame, true, there.patience().greeting).await?;
+        }
         wire::write_within(&mut other, &first, true, there.patience().greeting).await?;
         // Only the gateway knows the negotiated protocol. A first mesh frame tells the node.
         if stream.has_mesh || other.has_mesh {

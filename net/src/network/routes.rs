@@ -333,13 +333,14 @@ impl Routes {
     }
 }
 
-/// Reads the first frame of a stream, and the hint before it if there is one.
+/// Reads the first frame of a stream, and the hint and the edition before it, if any.
 async fn read_greeting(stream: &mut Stream, patience: Patience) -> Option<(Option<Hint>, Vec<u8>)> {
     let mut found = None;
     loop {
         let frame = wire::read(stream, GREETING_BYTES, patience.greeting).await.ok()??;
         match hint::in_frame(&frame) {
             hint @ Some(_) if found.is_none() => found = hint,
+            _ if wire::take_edition(&frame, &mut stream.edition) => {}
             _ => return Some((found, frame)),
         }
     }

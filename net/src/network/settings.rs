@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::Multiaddr;
+use crate::features::EDITION;
 use crate::wire::Patience;
 
 const HEARTBEAT: Duration = Duration::from_secs(3);
@@ -53,6 +54,9 @@ pub struct Settings {
     /// Speaks only the protocols of release 0.1.0.
     #[cfg(feature = "faults")]
     pub is_released: bool,
+    /// Acts like the next release, which knows every feature.
+    #[cfg(feature = "faults")]
+    pub is_later: bool,
 }
 
 /// What only tests change.
@@ -64,6 +68,14 @@ pub(crate) struct Faults {
     pub(crate) turn: Option<Duration>,
     #[cfg(feature = "libp2p")]
     pub(crate) is_released: bool,
+    pub(crate) is_later: bool,
+}
+
+impl Faults {
+    /// The [edition](crate::features) whose features the node knows.
+    pub(crate) const fn edition(&self) -> u8 {
+        EDITION + self.is_later as u8
+    }
 }
 
 impl Settings {
@@ -94,6 +106,8 @@ impl Settings {
             turn: None,
             #[cfg(feature = "faults")]
             is_released: false,
+            #[cfg(feature = "faults")]
+            is_later: false,
         }
     }
 
@@ -102,12 +116,13 @@ impl Settings {
         #[cfg(feature = "faults")]
         {
             let all = |time| Patience { greeting: time, frame: time, goodbye: time };
-            let Self { gossip_loss, turn, is_released, .. } = *self;
+            let Self { gossip_loss, turn, is_released, is_later, .. } = *self;
             Faults {
                 gossip_loss,
                 patience: self.patience.map_or_else(Patience::default, all),
                 turn,
                 is_released,
+                is_later,
             }
         }
         #[cfg(not(feature = "faults"))]

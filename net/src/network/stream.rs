@@ -6,6 +6,8 @@ use std::task::{Context, Poll};
 
 use futures::io::{AsyncRead, AsyncWrite};
 
+use crate::features::EDITION;
+
 trait Bytes: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Bytes for T {}
@@ -15,6 +17,8 @@ pub(crate) struct Stream {
     bytes: Box<dyn Bytes>,
     /// The peer understands the frames of `replica/driver/mesh.rs`.
     pub(crate) has_mesh: bool,
+    /// The lower [edition](crate::features) of its two ends.
+    pub(crate) edition: u8,
     /// Dropped with the stream.
     #[cfg(feature = "libp2p")]
     count: Option<std::sync::Arc<()>>,
@@ -28,6 +32,7 @@ impl Stream {
         Self {
             bytes: Box::new(bytes),
             has_mesh: false,
+            edition: EDITION,
             #[cfg(feature = "libp2p")]
             count: None,
             #[cfg(feature = "libp2p")]
@@ -38,8 +43,9 @@ impl Stream {
 
 #[cfg(feature = "libp2p")]
 impl Stream {
-    pub(crate) const fn with_mesh(mut self, has_mesh: bool) -> Self {
-        self.has_mesh = has_mesh;
+    /// For a stream that has negotiated the protocol of an edition.
+    pub(crate) const fn of_edition(mut self, edition: u8) -> Self {
+        (self.edition, self.has_mesh) = (edition, edition > 1);
         self
     }
 

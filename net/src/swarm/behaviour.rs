@@ -47,10 +47,11 @@ pub(super) fn behaviour(
 ) -> Result<Behaviour, Failure> {
     let identify = identify::Config::new("/rejoin/1".into(), keys.public());
     let ping = ping::Config::new().with_interval(settings.heartbeat).with_timeout(PING_TIME);
+    let faults = settings.faults();
     Ok(Behaviour {
         limits: connection_limits::Behaviour::new(limits(false)),
         sources: Sources::default(),
-        streams: Streams::new(settings.faults().is_released),
+        streams: Streams::new(if faults.is_released { 1 } else { faults.edition() }),
         gossip: topics::behaviour(keys)?,
         identify: identify::Behaviour::new(identify),
         ping: ping::Behaviour::new(ping),

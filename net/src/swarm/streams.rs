@@ -8,6 +8,8 @@
 //! | `/rejoin/full/1` | the notice that a node has no place for the peer |
 //! | `/rejoin/call/1` | the requests and answers of `network/calls` |
 //!
+//! The number of a sync protocol is an [edition](crate::features). A connection negotiates downwards once, and keeps the result.
+//!
 //! Yamux breaks a connection at 512 streams, and QUIC stops at 256. So only the first spaces get a stream of the connection,
 //! and further ones share a stream.
 
@@ -29,9 +31,14 @@ use libp2p::{Multiaddr, PeerId, StreamProtocol};
 use tokio::sync::oneshot;
 
 use super::muxer::{Muxer, muxer};
+use crate::features::EDITION;
 use crate::network::Stream;
 
+/// The sync protocols come first, one for each edition, the newest first.
 static PROTOCOLS: &[StreamProtocol] = &[
+    // Tests offer the next edition.
+    #[cfg(feature = "faults")]
+    StreamProtocol::new("/rejoin/sync/3"),
     StreamProtocol::new("/rejoin/sync/2"),
     StreamProtocol::new("/rejoin/sync/1"),
     StreamProtocol::new("/rejoin/shared/1"),
@@ -39,11 +46,14 @@ static PROTOCOLS: &[StreamProtocol] = &[
     #[cfg(not(target_family = "wasm"))]
     StreamProtocol::new("/rejoin/call/1"),
 ];
-const SYNC: usize = 0;
-const RELEASED_SYNC: usize = 1;
-const SHARED: usize = 2;
-const FULL: usize = 3;
-const CALL: usize = 4;
+const SHARED: usize = EDITION as usize + cfg!(feature = "faults") as usize;
+const FULL: usize = SHARED + 1;
+const CALL: usize = SHARED + 2;
+
+/// The place of an edition's sync protocol.
+const fn sync(edition: u8) -> usize {
+    SHARED - edition as usize
+}
 
 /// Sync streams that are opened on the connection itself, those of both sides together.
 const DIRECT: usize = 200;
@@ -72,13 +82,13 @@ pub(super) struct Open {
 /// Reports each stream that a peer opens. It drops none, however many arrive at once.
 pub(super) struct Streams {
     events: VecDeque<ToSwarm<(PeerId, Purpose, Stream), Open>>,
-    /// Makes this node act like one of release 0.1.0, for tests.
-    is_released: bool,
+    /// The edition of this node. Only tests change it.
+    edition: u8,
 }
 
 impl Streams {
-    pub(super) const fn new(is_released: bool) -> Self {
-        Self { events: VecDeque::new(), is_released }
+    pub(super) const fn new(edition: u8) -> Self {
+        Self { events: VecDeque::new(), edition }
     }
 
     pub(super) fn open(&mut self, peer_id: PeerId, connection: ConnectionId, event: Open) {
@@ -90,8 +100,7 @@ impl Streams {
     }
 
     fn handler(&self) -> Handler {
-        let (own_is_released, is_released) = (self.is_released, self.is_released);
-        Handler { own_is_released, is_released, ..Handler::default() }
+        Handler { own_edition: self.edition, edition: self.edition, ..Handler::default() }
     }
 }
 
@@ -142,9 +151,9 @@ type Count = Arc<()>;
 /// The streams of one connection.
 #[derive(Default)]
 pub(super) struct Handler {
-    own_is_released: bool,
-    /// One of both sides is of release 0.1.0.
-    is_released: bool,
+    own_edition: u8,
+    /// The lower edition of both sides, once a sync stream is open.
+    edition: u8,
     asked: VecDeque<Open>,
     accepted: VecDeque<(Purpose, Stream)>,
     direct: Count,
@@ -174,11 +183,11 @@ impl Handler {
             if open.purpose == Purpose::Call {
                 return Some(Self::request(&PROTOCOLS[CALL..], Some(open)));
             }
-            if Arc::strong_count(&self.direct) <= if self.is_released { RELEASED_DIRECT } else { DIRECT } {
-                let first = if self.is_released { RELEASED_SYNC } else { SYNC };
-                return Some(Self::request(&PROTOCOLS[first..SHARED], Some(open)));
+            let is_released = self.edition == 1;
+            if Arc::strong_count(&self.direct) <= if is_released { RELEASED_DIRECT } else { DIRECT } {
+                return Some(Self::request(&PROTOCOLS[sync(self.edition)..SHARED], Some(open)));
             }
-            if self.is_released {
+            if is_released {
                 let why =
                     format!("that device syncs at most {RELEASED_DIRECT} spaces with this one: update it");
                 let _ = open.answer.send(Err(why));
@@ -195,7 +204,7 @@ impl Handler {
                 self.asked.push_front(open);
                 break;
             };
-            let stream = stream.map(|stream| Stream::new(stream).with_mesh(true).counted(count));
+            let stream = stream.map(|stream| Stream::new(stream).of_edition(self.edition).counted(count));
             let _ = open.answer.send(stream.map_err(|error| error.to_string()));
         }
         None
@@ -206,7 +215,7 @@ impl Handler {
         self.ours.retain_mut(|(shared, _)| shared.poll_inbound_unpin(cx).is_pending());
         self.theirs.retain_mut(|shared| match shared.poll_inbound_unpin(cx) {
             Poll::Ready(Ok(stream)) => {
-                self.accepted.push_back((Purpose::Sync, Stream::new(stream).with_mesh(true)));
+                self.accepted.push_back((Purpose::Sync, Stream::new(stream).of_edition(self.edition)));
                 true
             }
             Poll::Ready(Err(_)) => false,
@@ -221,8 +230,10 @@ impl Handler {
         if *protocol == PROTOCOLS[CALL] {
             return Stream::new(stream);
         }
-        self.is_released |= *protocol == PROTOCOLS[RELEASED_SYNC];
-        Stream::new(stream).with_mesh(*protocol == PROTOCOLS[SYNC]).counted(&self.direct)
+        let edition = (1..=self.own_edition).find(|edition| *protocol == PROTOCOLS[sync(*edition)]);
+        let edition = edition.unwrap_or(self.edition);
+        self.edition = self.edition.min(edition);
+        Stream::new(stream).of_edition(edition).counted(&self.direct)
     }
 }
 
@@ -236,8 +247,8 @@ impl ConnectionHandler for Handler {
     type OutboundOpenInfo = Option<Open>;
 
     fn listen_protocol(&self) -> SubstreamProtocol<Protocols> {
-        let protocols = if self.own_is_released { &PROTOCOLS[RELEASED_SYNC..SHARED] } else { PROTOCOLS };
-        SubstreamProtocol::new(Protocols(protocols), ())
+        let end = if self.own_edition == 1 { SHARED } else { PROTOCOLS.len() };
+        SubstreamProtocol::new(Protocols(&PROTOCOLS[sync(self.own_edition)..end]), ())
     }
 
     fn poll(&mut self, cx: &mut Context<'_>) -> Poll<Event> {
@@ -290,7 +301,9 @@ impl ConnectionHandler for Handler {
             ConnectionEvent::DialUpgradeError(failure) => {
                 let open = failure.info.or_else(|| {
                     self.is_opening_shared = false;
-                    self.is_released |= matches!(failure.error, StreamUpgradeError::NegotiationFailed);
+                    if matches!(failure.error, StreamUpgradeError::NegotiationFailed) {
+                        self.edition = 1;
+                    }
                     self.asked.pop_front()
                 });
                 if let Some(open) = open {

@@ -4,7 +4,7 @@ import type * as raw from "./glue.js";
 import { Links, type Linked } from "./links.js";
 import { canWrite, later, load, whole, writing } from "./load.js";
 import { Network, type Reaching } from "./network.js";
-import type { Incident, Peer } from "./space.js";
+import type { Incident, Outdated, Peer } from "./space.js";
 import type { Storage } from "./storage.js";
 
 /** An incident, with an id that tells it from others with the same text. */
@@ -22,6 +22,7 @@ export interface Standing {
   readonly replicas: number;
   readonly peers: readonly Peer[];
   readonly incidents: readonly Numbered[];
+  readonly outdated?: readonly Outdated[] | undefined;
   /** Why a full node has turned this device away. */
   readonly refusal?: string | undefined;
   /** Rows that have arrived from peers that are not in sync yet. */

@@ -10,7 +10,7 @@ export { type Readable, type SubscribeOptions } from "./readable.js";
 export { type Entry } from "./rows/large-map.js";
 export { type Range } from "./rows/range.js";
 export { counter, list, log, map, presence, register, set, table, type CannotStore, type Field, type Handles, type Schema, type TableOptions } from "./schema.js";
-export { Presence, Space, type Here, type Incident, type Peer, type Status, type Version } from "./space.js";
+export { Presence, Space, type Here, type Incident, type Outdated, type Peer, type Status, type Version } from "./space.js";
 export { Table, type Duplicate, type Patch, type Step, type Within } from "./table.js";
 export { TableQuery, type FieldName, type QueryPlan, type ResultChange, type Selection, type SortField, type Tests } from "./table-query.js";
 export { type Value } from "./values.js";

@@ -23,6 +23,17 @@ export interface Peer {
   readonly behind: number;
 }
 
+/** A device that needs an update of rejoin, because it lacks a feature of the space. */
+export interface Outdated {
+  /** The id of the peer to update, or `null` for this device. */
+  readonly peer: string | null;
+  readonly feature: string;
+  /** Whether the space requires the feature, so that the device does not sync. Otherwise it only cannot show that data. */
+  readonly required: boolean;
+  /** A description to show to the user. */
+  readonly text: string;
+}
+
 /** The sync status of a space. */
 export interface Status {
   /** `alone`: no peer is connected. `in-sync`: all connected peers have the same root hash. Otherwise `syncing`. */
@@ -40,6 +51,8 @@ export interface Status {
   readonly received?: number;
   /** While no peer is connected: why a full node has turned this device away. Dialling continues. */
   readonly refusal?: string;
+  /** The devices that need an update, if there are any. */
+  readonly outdated?: readonly Outdated[] | undefined;
 }
 
 class StatusSource extends Source<Status> {
@@ -48,12 +61,12 @@ class StatusSource extends Source<Status> {
   }
 
   protected read(): Status {
-    const { unsynced, onlyHere, replicas, peers, received, isLeft, refusal } = this.keeping.standing();
+    const { unsynced, onlyHere, replicas, peers, received, isLeft, refusal, outdated } = this.keeping.standing();
     const online = peers.filter((peer) => peer.online);
     const same = online.filter((peer) => peer.inSync);
     const changes = (count: number): string => `${count} ${count === 1 ? "change" : "changes"}`;
     const others = (count: number): string => `${count} ${count === 1 ? "other" : "others"}`;
-    const all = { unsynced, onlyHere, replicas, peers };
+    const all = { unsynced, onlyHere, replicas, peers, ...(outdated && { outdated }) };
     if (onlyHere > 0) {
       return { state: online.length === 0 ? "alone" : "syncing", text: `${changes(onlyHere)} only in this tab`, ...all };
     }
@@ -66,6 +79,8 @@ class StatusSource extends Source<Status> {
     if (same.length === online.length) {
       return { state: "in-sync", text: `in sync with ${others(same.length)}`, ...all };
     }
+    const stopped = outdated?.find(({ required, peer }) => required && (peer === null || online.some(({ id }) => id === peer)));
+    if (stopped !== undefined) return { state: "syncing", text: stopped.text, ...all };
     if (received > 0) {
       return { state: "syncing", text: `syncing: ${received} ${received === 1 ? "row" : "rows"} received`, received, ...all };
     }
@@ -273,6 +288,25 @@ export class Space {
     return new Commit(this.#raw.setVoters([...voters]), undefined, this.#keeping);
   }
 
+  /** The features that a device must know to sync this space. */
+  get required(): readonly string[] {
+    return this.#raw.required();
+  }
+
+  /**
+   * Stops syncing with devices that lack a feature, hubs included, until they are updated. No change is lost.
+   *
+   * Without this, such devices store and pass on data that they cannot show. {@link Status.outdated} lists them.
+   */
+  require(feature: "table" | "fenced" | "text"): Commit {
+    return new Commit(this.#raw.setRequired(feature, true), undefined, this.#keeping);
+  }
+
+  /** Takes back {@link Space.require}, so that older devices sync again. */
+  stopRequiring(feature: "table" | "fenced" | "text"): Commit {
+    return new Commit(this.#raw.setRequired(feature, false), undefined, this.#keeping);
+  }
+
   /** Compares two tokens by causal order, without clocks. Returns `undefined` if this device cannot tell. */
   compare(a: string, b: string): "before" | "after" | "equal" | "concurrent" | undefined {
     return this.#raw.compare(a, b) as "before" | "after" | "equal" | "concurrent" | undefined;
@@ -395,7 +429,7 @@ export class Space {
     else if (what === null) this.#changed(null);
     else if (Array.isArray(what)) this.#status.changed();
     else {
-      this.#status.changed();
+      this.news();
       this.members.changed();
     }
   }

@@ -406,7 +406,9 @@ export class Tab implements Home {
       isLeft: theirs.isLeft,
       refusal: theirs.refusal,
       peers,
-      incidents: [...theirs.incidents, ...own.incidents, ...this.#incidents],
+      outdated: theirs.outdated,
+      // The owner reports the same missing features.
+      incidents: [...theirs.incidents, ...own.incidents.filter(({ code }) => code !== "OUTDATED"), ...this.#incidents],
     };
   }
 

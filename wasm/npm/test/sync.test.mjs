@@ -239,6 +239,32 @@ test("devices with storage confirm changes, and the status shows the progress", 
   assert.equal(b.likes.value, 1);
 });
 
+test("a space requires a feature, and devices that know it go on syncing", async (t) => {
+  const { net, boards: all } = await boards(2, t);
+  const [a, b] = all;
+  assert.throws(() => a.$.require("txet"), /no feature `txet`/);
+  await a.$.require("text");
+  await a.likes.add(1);
+  await net.settle(all);
+  assert.deepEqual([b.$.required, b.likes.value, b.$.status.value.outdated], [["text"], 1, undefined]);
+  await b.$.stopRequiring("text");
+  await net.settle(all);
+  assert.deepEqual(a.$.required, []);
+});
+
+test("a device reports a feature of a later version", async (t) => {
+  const net = await network(2);
+  t.after(() => net.close());
+  const later = { "rejoin/features": map() };
+  const a = await net.dbs[0].create(later, { name: "board" });
+  const b = await net.dbs[1].join(await a.$.ticket(), later);
+  await a["rejoin/features"].set("marks", false);
+  await net.settle([a, b]);
+  const [{ text, ...outdated }] = b.$.status.value.outdated;
+  assert.deepEqual(outdated, { peer: null, feature: "marks", required: false });
+  assert.deepEqual(b.$.incidents.value, [{ code: "OUTDATED", text }]);
+});
+
 test("a majority counts voters, and readFrom syncs before a read", async (t) => {
   const { net, boards: all } = await boards(3, t);
   const [a, b, c] = all;

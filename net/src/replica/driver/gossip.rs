@@ -1,6 +1,7 @@
 //! Carries the engine's gossip: as [mesh](super::mesh) frames where the peer understands them, and the older ways elsewhere.
 //!
 //! The older ways are the network's own gossip in an open space, and frames of the membership handshake in a closed one.
+//! A space that requires a feature uses neither, because the network's gossip also reaches devices that lack it.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::hash::{BuildHasher as _, RandomState};
@@ -65,7 +66,7 @@ impl Gossip {
     /// Takes a message from the network's own gossip.
     pub(super) fn on_network(&mut self, streams: &Streams, Heard { message, from, data }: Heard) {
         streams.shared.volume.read.fetch_add(data.len() as u64, Ordering::Relaxed);
-        if self.has_room(streams) && !streams.shared.is_isolated() {
+        if self.has_room(streams) && !streams.shared.is_isolated() && !requires_feature(streams) {
             let id = self.await_verdict(streams, from, &data, Some(message));
             streams.shared.input(Input::Gossiped { id, frame: data });
         } else if let Some(network) = &streams.network {
@@ -83,6 +84,10 @@ impl Gossip {
     ) {
         let Some(from) = streams.peer(session) else { return };
         if !self.has_room(streams) || (!is_publisher && self.seen.contains(&frame)) {
+            return;
+        }
+        // A member's gossip can overtake its hello, at which its features are checked.
+        if !streams.mesh.is_active(session) && requires_feature(streams) {
             return;
         }
         let id = self.await_verdict(streams, from, &frame, None);
@@ -148,10 +153,13 @@ fn send(streams: &mut Streams, receivers: &[(SessionId, bool)], frame: &[u8], wa
     let Some(bytes) = BoundedBytes::new(frame.to_vec()) else { return false };
     let mesh = if wants_receipt { Message::Published(bytes) } else { Message::Gossip(bytes) }.frame();
     let older = streams.shared.space.is_closed().then(|| gate::published(frame.to_vec())).flatten();
-    let mut needs_network = false;
+    let (mut needs_network, all_have_mesh) = (false, requires_feature(streams));
     for (session, has_mesh) in receivers {
         let has_passed = streams.has_passed(*session);
-        match (streams.links.get_mut(session), if *has_mesh { Some(&mesh) } else { older.as_ref() }) {
+        match (
+            streams.links.get_mut(session),
+            if *has_mesh || all_have_mesh { Some(&mesh) } else { older.as_ref() },
+        ) {
             (Some(link), Some(frame)) if has_passed => link.send_if_room(frame),
             (_, frame) => needs_network |= frame.is_none(),
         }
@@ -160,10 +168,16 @@ fn send(streams: &mut Streams, receivers: &[(SessionId, bool)], frame: &[u8], wa
 }
 
 fn publish_on_network(streams: &Streams, frame: &[u8]) {
-    if let Some(network) = streams.network.as_ref().filter(|_| !streams.shared.space.is_closed()) {
+    if let Some(network) = streams.network.as_ref().filter(|_| !streams.shared.space.is_closed())
+        && !requires_feature(streams)
+    {
         streams.shared.volume.written.fetch_add(frame.len() as u64, Ordering::Relaxed);
         network.publish(streams.shared.space, frame.to_vec());
     }
+}
+
+fn requires_feature(streams: &Streams) -> bool {
+    streams.shared.state().features.has_requirement()
 }
 
 /// A neighbour reports that these peers have `root`. That shows in the status, and counts for no receipt.

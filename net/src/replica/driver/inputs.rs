@@ -3,17 +3,17 @@
 use rejoin_core::engine::{Input, Role, SessionId, Stats};
 use tracing::debug;
 
-use super::handshake;
 use super::link::{Link, Pause};
 use super::outputs::Outputs;
 use super::streams::Streams;
 use super::syncs::Callers;
+use super::{features, handshake};
 use crate::PeerId;
 use crate::host::Instant;
 use crate::network::{Hosted, Stream};
 use crate::replica::costs::{Bill, DelayReason, Meter, is_short};
 use crate::replica::state::News;
-use crate::wire::MESH;
+use crate::wire::{MESH, take_edition};
 
 /// Streams that one peer may have open to one space. Both sides may open one at once, and a requested sync takes another.
 const STREAMS_PER_PEER: usize = 4;
@@ -62,6 +62,9 @@ fn begin(out: &mut Outputs, peer: PeerId, role: Role, stream: Stream, callers: C
 
 pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: SessionId, frame: Vec<u8>) {
     let Some(link) = out.streams.links.get_mut(&session) else { return };
+    if take_edition(&frame, &mut link.edition) {
+        return;
+    }
     link.count_read(&frame);
     let peer = link.peer;
     if handshake::refuse_if_waiting(&mut out.streams, session) {
@@ -71,7 +74,9 @@ pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: Sess
     let mut is_for_engine = false;
     if let [MESH, message @ ..] = &frame[..] {
         out.gossip.on_mesh(&mut out.streams, session, message);
-    } else if let Some(frame) = handshake::receive(out, session, frame) {
+    } else if let Some(frame) = handshake::receive(out, session, frame)
+        && features::admit(&mut out.streams, session, &frame)
+    {
         is_for_engine = true;
         out.shared.input(Input::Received { session, frame });
         let mut state = out.shared.state();

@@ -71,6 +71,10 @@ pub(super) struct Link {
     pub(super) bytes: u64,
     /// Whether the peer has sent a frame.
     pub(super) has_answered: bool,
+    /// The lower [edition](crate::features) of its two ends.
+    pub(super) edition: u8,
+    /// Whether that edition was compared with the required features. Another tab of this device never is.
+    pub(super) is_checked: bool,
     volume: Arc<Volume>,
     outbox: Outbox,
     paused: watch::Sender<Paused>,
@@ -125,6 +129,7 @@ impl Link {
         stream: Stream,
         context: &Context,
     ) -> Self {
+        let edition = stream.edition;
         let (from_peer, to_peer) = stream.split();
         let (outbox, queued) = context.room.outboxes.open();
         let (paused, pause) = watch::channel(Paused { until: Instant::now(), disk: false });
@@ -140,8 +145,21 @@ impl Link {
         let writer = spawn(write(session, to_peer, queued, context.inbox.clone(), context.patience));
         let volume = Arc::clone(&context.volume);
         let since = Instant::now();
-        let (bytes, has_answered) = (0, false);
-        Self { peer, role, since, bytes, has_answered, volume, outbox, paused, _reader: reader, writer }
+        let (bytes, has_answered, is_checked) = (0, false, false);
+        Self {
+            peer,
+            role,
+            since,
+            bytes,
+            has_answered,
+            edition,
+            is_checked,
+            volume,
+            outbox,
+            paused,
+            _reader: reader,
+            writer,
+        }
     }
 
     /// Counts a received frame.

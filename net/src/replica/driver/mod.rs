@@ -4,13 +4,14 @@
 //! timer. The engine's mutex is never held across a wait. Each file uses only those after it:
 //!
 //! ```text
-//! mod -> inputs -> handshake -> outputs -> commits, gossip -> streams -> link, mesh, syncs, contacts -> outbox, inbox
+//! mod -> inputs -> handshake -> outputs -> commits, gossip, features -> streams -> link, mesh, syncs, contacts -> outbox, inbox
 //! ```
 //!
 //! A page runs this loop on the thread that also draws. There it yields around large frames and commits.
 
 mod commits;
 mod contacts;
+mod features;
 mod gossip;
 mod handshake;
 mod inbox;

@@ -6,6 +6,7 @@ use rejoin_core::engine::{Event, Output};
 use tracing::{debug, warn};
 
 use super::commits::Commits;
+use super::features;
 use super::gossip::Gossip;
 use super::streams::Streams;
 use crate::host::Instant;
@@ -29,6 +30,7 @@ impl Outputs {
             if let Some(engine) = &mut self.shared.state().engine {
                 outputs.extend(std::iter::from_fn(|| engine.poll_output()));
             }
+            features::follow(&mut self.streams, &outputs);
             if outputs.is_empty() && stuck.is_empty() {
                 break;
             }
@@ -79,7 +81,10 @@ impl Outputs {
     fn on_event(&mut self, event: Event) {
         match &event {
             Event::Lost { error, .. } => warn!(%error, "changes were lost"),
-            Event::InSync { session, root } => self.streams.on_in_sync(*session, *root),
+            Event::InSync { session, root } => {
+                features::on_in_sync(&self.streams, *session);
+                self.streams.on_in_sync(*session, *root);
+            }
             Event::StoreFailed { error } => {
                 warn!(%error, "the store failed");
                 self.shared.state().broken = Some(error.clone());

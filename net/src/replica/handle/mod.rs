@@ -32,12 +32,14 @@ use tracing::{Instrument, error_span};
 
 use super::costs::{Allowance, AskDisk};
 use super::driver::{Driver, Inbox};
+use super::state::features::Features;
 use super::state::membership::{Closed, Membership};
 use super::state::waiting::{Lost, Wanted, closed};
 use super::state::written::{Durable, Written, outcome};
 use super::state::{News, Shared, State};
 use super::storage::{Committer, Storage};
 use crate::PeerId;
+use crate::features::{EDITION, Outdated};
 use crate::host::{ask, spawn, timeout};
 use crate::network::Network;
 
@@ -92,9 +94,13 @@ impl Replica {
         let engine = Engine::open(config, identity, storage, seed)?;
         let elsewhere = elsewhere.unwrap_or_else(|| engine.version_vector());
         let closed = membership.filter(|_| config.space.is_closed()).map(Closed::new);
-        let shared =
-            Arc::new(Shared::new(config.space, State::new(engine, closed, elsewhere), disk, dormant));
+        let edition = network.as_ref().map_or(EDITION, |network| network.faults.edition());
+        let state = State::new(engine, closed, elsewhere, Features::new(edition, config.lease.is_some()));
+        let shared = Arc::new(Shared::new(config.space, state, disk, dormant));
         shared.state().apply_members(shared.clock.now());
+        // The status may be read before the loop has run. A page reads the features when it meets a peer.
+        #[cfg(not(target_family = "wasm"))]
+        shared.state().read_features();
         let sweep_after = Duration::from_millis(config.sweep_after_ms);
         let (driver, inbox) = Driver::new(shared.clone(), committer, (peer, network, allowance), sweep_after);
         // The span logs only a prefix of the space's id, because the full id is enough to join.
@@ -351,6 +357,13 @@ impl Replica {
     /// Returns the newest 256 events for operators, numbered from 0 since the replica was opened.
     pub fn events(&self) -> Vec<(u64, Event)> {
         self.shared.state().events.iter().cloned().collect()
+    }
+
+    /// Returns the first 256 notices about devices that need an update, numbered together with the [events](Self::events).
+    ///
+    /// [`News::Peers`] announces a new one. Each is listed once, and stays after the update.
+    pub fn notices(&self) -> Vec<(u64, Outdated)> {
+        self.shared.state().notices.clone()
     }
 
     /// Returns the engine's counters since it was opened.

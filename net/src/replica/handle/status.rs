@@ -10,6 +10,7 @@ use rejoin_core::id::Root;
 use rejoin_core::store::{StoreError, Table};
 
 use super::Replica;
+use crate::features::Outdated;
 use crate::host::{ask, timeout};
 use crate::replica::costs::{Delay, DelayReason};
 use crate::replica::driver::{Inbox, SyncReport};
@@ -83,6 +84,8 @@ pub struct Status {
     pub bytes_out: u64,
     /// The peers seen since the space was opened, connected or not.
     pub peers: Vec<PeerStatus>,
+    /// The features of the space that this device or one of those peers lacks.
+    pub outdated: Vec<Outdated>,
 }
 
 /// The part of the [`Status`] that is cheap enough to show all the time.
@@ -94,6 +97,8 @@ pub struct Summary {
     pub unsynced: u64,
     /// The peers met since the space was opened, connected or not, without removed members.
     pub peers: Vec<PeerStatus>,
+    /// The features of the space that this device or one of those peers lacks.
+    pub outdated: Vec<Outdated>,
 }
 
 impl State {
@@ -123,12 +128,13 @@ impl State {
             replicas: known.len(),
             unsynced: self.engine.as_ref().map_or(0, beyond),
             peers: self.peer_status(shared, root.as_ref()),
+            outdated: self.outdated(),
         })
     }
 
     pub(super) fn status(&mut self, shared: &Shared) -> Result<Status, StoreError> {
         let root = self.root()?;
-        let Summary { replicas, unsynced, peers } = self.summary(shared)?;
+        let Summary { replicas, unsynced, peers, outdated } = self.summary(shared)?;
         let (elsewhere, gossip_in) = (self.waiting.elsewhere(), self.gossip_in);
         let engine = self.engine.as_mut().expect("it was there just now");
         let unsynced_since = engine.own_beyond_since(&elsewhere)?;
@@ -151,6 +157,7 @@ impl State {
             bytes_in,
             bytes_out,
             peers,
+            outdated,
         })
     }
 

@@ -1,5 +1,6 @@
 //! The state that a replica's loop and handles share. Its one mutex is never held across an await.
 
+pub(super) mod features;
 pub(super) mod membership;
 pub(super) mod peers;
 pub(super) mod sightings;
@@ -27,6 +28,8 @@ use super::storage::Storage;
 use super::traces::Writers;
 use crate::PeerId;
 use crate::clock::Clock;
+use crate::features::Outdated;
+use features::Features;
 use membership::{Closed, Membership};
 use sightings::Sightings;
 use waiting::{Asked, Waiting, closed};
@@ -100,6 +103,10 @@ pub(crate) struct State {
     pub(crate) gossip_in: u64,
     /// The newest events for operators, with their numbers.
     pub(crate) events: VecDeque<(u64, Event)>,
+    /// The first notices about devices that need an update. They are numbered together with the events.
+    pub(crate) notices: Vec<(u64, Outdated)>,
+    incidents: u64,
+    pub(crate) features: Features,
     /// If this is set, [`Self::end`] updates it.
     #[cfg(not(target_family = "wasm"))]
     pub(crate) last_root: Option<rejoin_core::id::Root>,
@@ -107,7 +114,12 @@ pub(crate) struct State {
 
 impl State {
     /// `elsewhere` is what other devices were last known to hold.
-    pub(crate) fn new(engine: Engine<Storage>, closed: Option<Closed>, elsewhere: VersionVector) -> Self {
+    pub(crate) fn new(
+        engine: Engine<Storage>,
+        closed: Option<Closed>,
+        elsewhere: VersionVector,
+        features: Features,
+    ) -> Self {
         Self {
             engine: Some(engine),
             closed,
@@ -128,6 +140,9 @@ impl State {
             sightings: Sightings::default(),
             gossip_in: 0,
             events: VecDeque::new(),
+            notices: Vec::new(),
+            incidents: 0,
+            features,
             #[cfg(not(target_family = "wasm"))]
             last_root: None,
         }
@@ -250,8 +265,41 @@ impl State {
         if self.events.len() == EVENTS {
             self.events.pop_front();
         }
-        let number = self.events.back().map_or(0, |(number, _)| number + 1);
-        self.events.push_back((number, event));
+        self.events.push_back((self.incidents, event));
+        self.incidents += 1;
+    }
+
+    /// The devices that lack a feature of the space, without removed members.
+    pub(crate) fn outdated(&self) -> Vec<Outdated> {
+        // The status of most pages ends here, so the rest of this code loads late.
+        if self.features.is_empty() {
+            return Vec::new();
+        }
+        let mut all = self.features.outdated();
+        all.retain_mut(|outdated| {
+            outdated.device = outdated.peer.and_then(|peer| self.device_at(&peer));
+            outdated.peer.is_none_or(|peer| !self.is_removed(&peer))
+        });
+        all
+    }
+
+    /// Reads the features of the space if rows have changed, and returns whether the features have.
+    pub(crate) fn read_features(&mut self) -> bool {
+        let has_changed = self.engine.as_ref().is_some_and(|engine| self.features.read(&engine.reader()));
+        if has_changed {
+            self.remember_outdated();
+        }
+        has_changed
+    }
+
+    /// Stores each new notice for later listeners.
+    pub(crate) fn remember_outdated(&mut self) {
+        for outdated in self.outdated() {
+            if self.notices.len() < EVENTS && self.notices.iter().all(|(_, known)| *known != outdated) {
+                self.notices.push((self.incidents, outdated));
+                self.incidents += 1;
+            }
+        }
     }
 
     /// Starts closing: rejects new writes, and stops the engine from starting new work.
