@@ -77,10 +77,18 @@ impl<'a, 'tx> Batch<'a, 'tx> {
         view: Result<&V>,
         act: impl FnOnce(&V, &mut Transaction<'tx, Storage>) -> Result<(), WriteError>,
     ) {
+        self.try_act(view, |view, transaction| Ok(act(view, transaction)?));
+    }
+
+    pub(crate) fn try_act<V: View>(
+        &mut self,
+        view: Result<&V>,
+        act: impl FnOnce(&V, &mut Transaction<'tx, Storage>) -> Result<()>,
+    ) {
         if self.failed.is_none() {
             let done = view.and_then(|view| {
                 self.check(view.object())?;
-                act(view, self.transaction).map_err(Error::from)
+                act(view, self.transaction)
             });
             self.failed = done.err();
         }

@@ -7,6 +7,7 @@
 mod announcement;
 pub mod as_time;
 mod batch;
+mod cache;
 mod causal;
 mod changes;
 #[cfg(not(target_family = "wasm"))]
@@ -14,8 +15,6 @@ pub mod claims;
 mod commit;
 #[cfg(not(target_family = "wasm"))]
 mod copy;
-#[cfg(feature = "document")]
-mod documents;
 mod error;
 mod explain;
 mod features;
@@ -73,7 +72,8 @@ pub use fork_conflicts::Lost;
 pub use handles::{
     Adopted, BoundedCounter, Checkpoints, Counter, Duplicate, Fenced, Flag, Index, Job, Line, List, LiveMap,
     LiveQuery, Log, Map, MultiRegister, Plan, Query, Queue, RecordPage, RecordScan, Register, ResultChange,
-    RowChange, RowChanges, Set, Table, TableBatch, TableQuery, Trim, Unreadable,
+    RowChange, RowChanges, Set, Table, TableBatch, TableQuery, Text, TextEditor, TextWriter, Trim,
+    Unreadable,
 };
 #[cfg(feature = "document")]
 pub use handles::{Document, TextEdits, TextWatch};
@@ -92,6 +92,7 @@ pub use rejoin_core as core;
 pub use rejoin_core::crdt::document::automerge::Cursor as TextCursor;
 #[cfg(feature = "document")]
 pub use rejoin_core::crdt::document::{Edit, Splice, Version, automerge};
+pub use rejoin_core::crdt::text::{Grow, TextAnchor, TextChanges, TextEdit, TextSpan, Unit};
 pub use rejoin_core::crdt::{JobId, Stage, Terms};
 pub use rejoin_core::engine::Undone;
 /// The former name of [`FeedCursor`]. A position in a text is a `TextCursor`.

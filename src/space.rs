@@ -45,7 +45,8 @@ pub(crate) struct Inner {
     /// Set if the space's damaged file was quarantined during opening.
     pub(crate) quarantined: Option<Quarantined>,
     #[cfg(feature = "document")]
-    pub(crate) documents: crate::documents::Documents,
+    pub(crate) documents: crate::cache::Cache<rejoin_core::crdt::DocumentView>,
+    pub(crate) texts: crate::cache::Cache<rejoin_core::crdt::TextView>,
     pub(crate) announcement: Announcement,
     /// The state of the module `workflow`. Its type is erased, so that a space does not depend on that module.
     pub(crate) workflow: OnceLock<Box<dyn Any + Send + Sync>>,

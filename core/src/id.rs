@@ -32,6 +32,8 @@ pub(crate) mod domain {
     pub(crate) const LIST_ITEM: &[u8] = b"rejoin/1/list-item";
     #[cfg(feature = "document")]
     pub(crate) const DOCUMENT_CONTAINER: &[u8] = b"rejoin/1/document-container";
+    pub(crate) const TEXT_SESSION: &[u8] = b"rejoin/1/text-session";
+    pub(crate) const TEXT_RUN: &[u8] = b"rejoin/1/text-run";
     pub(crate) const VALUE: &[u8] = b"rejoin/1/value";
     pub(crate) const FEED: &[u8] = b"rejoin/1/feed";
     pub(crate) const ONCE: &[u8] = b"rejoin/1/once";

@@ -18,7 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::{At, value_of};
-use crate::documents::lock;
+use crate::cache::{Loadable, lock};
 use crate::kinds::check_first;
 use crate::{Commit, Error, Result, Watch};
 
@@ -33,6 +33,14 @@ use crate::{Commit, Error, Result, Watch};
 /// types.
 #[derive(Clone, Debug)]
 pub struct Document(pub(crate) At<DocumentView>);
+
+impl Loadable for DocumentView {
+    type Loaded = Loaded;
+
+    fn unloaded(&self) -> Loaded {
+        Loaded::new(self.clone())
+    }
+}
 
 impl From<AutomergeError> for Error {
     fn from(error: AutomergeError) -> Self {

@@ -22,8 +22,9 @@ mod queue;
 mod register;
 mod set;
 mod table;
-#[cfg(feature = "document")]
 mod text;
+#[cfg(feature = "document")]
+mod typing;
 
 use std::marker::PhantomData;
 use std::sync::{Mutex, PoisonError};
@@ -64,8 +65,9 @@ pub use table::{
     Adopted, Duplicate, LiveQuery, Plan, RecordPage, RecordScan, ResultChange, Table, TableBatch, TableQuery,
 };
 pub(crate) use table::{adopted_version, is_adopted, mark_adopted};
+pub use text::{Text, TextEditor, TextWriter};
 #[cfg(feature = "document")]
-pub use text::{TextEdits, TextWatch};
+pub use typing::{TextEdits, TextWatch};
 
 use crate::kinds::check_first;
 use crate::{Commit, Error, Result, Space, Watch};
@@ -124,6 +126,11 @@ impl Space {
     /// Returns the work queue at a path.
     pub fn queue<T>(&self, path: &str) -> Queue<T> {
         Queue(At::new(self, path), PhantomData)
+    }
+
+    /// Returns the text at a path.
+    pub fn text(&self, path: &str) -> Text {
+        Text::new(At::new(self, path))
     }
 
     /// Returns the document at a path.

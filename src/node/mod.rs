@@ -169,7 +169,7 @@ impl Node {
             log_bytes: defaults.log_bytes,
             chunk_bytes: defaults.chunk_bytes,
             #[cfg(feature = "document")]
-            document_memory: crate::documents::BYTES,
+            document_memory: crate::cache::BYTES,
             push: defaults.push,
             anti_entropy: ANTI_ENTROPY,
             sweep_after: Duration::from_millis(defaults.sweep_after_ms),
@@ -511,7 +511,8 @@ impl Node {
             single_flight: Default::default(),
             quarantined,
             #[cfg(feature = "document")]
-            documents: crate::documents::Documents::new(self.0.settings.document_memory),
+            documents: crate::cache::Cache::new(self.0.settings.document_memory),
+            texts: crate::cache::Cache::new(crate::cache::BYTES),
             announcement: Default::default(),
             workflow: Default::default(),
         }));

@@ -19,6 +19,7 @@
 //! | [`ListView`] | item id | value and position; position after a move | items in order | an edit wins, a move does not |
 //! | [`LogView`] | time, author, number | value | entries in order | no updates; a trim removes what it saw |
 //! | [`QueueView`] | priority, time, name; the same and 0 | value; stage of the job | jobs in processing order | completion wins |
+//! | [`TextView`] | session, number | letters and deleted ids; a mark | letters in order, with marks | an insertion stays |
 //! | `document::DocumentView` | hash of a change | an Automerge change | JSON and text | Automerge's rules |
 //! | [`OnceView`] | hash of a key | | keys of completed actions | an attempt beats forgetting |
 //!
@@ -54,6 +55,7 @@ mod set;
 mod spot;
 mod standalone;
 mod table;
+pub mod text;
 mod undo;
 mod view;
 
@@ -74,5 +76,6 @@ pub use register::{LwwRegister, LwwRegisterView, MvRegister, MvRegisterView};
 pub use set::{OrSet, OrSetView};
 pub use standalone::Standalone;
 pub use table::{FieldStep, Hold, Table, TableView};
+pub use text::{Text, TextView};
 pub(crate) use undo::take_back;
 pub use view::{Keys, View};

@@ -20,6 +20,7 @@
 //! | bounded counter: transfer | not possible: the rights belong to the receiver |
 //! | idempotency keys | a key stays, because the action happened. A forgotten key is restored |
 //! | fenced value | restores the earlier value of the same token. The first write of a token stays, because a lower token could win again |
+//! | text | `text/undo.rs` deletes inserted letters and restores deleted ones; a mark is a row like any other |
 //! | document | the host undoes text edits with `document/revert.rs`; other changes are not undone |
 //! | queue | not possible, as a worker may have done the job. A transaction with only queue rows is not recorded |
 //!
@@ -61,6 +62,7 @@ pub(crate) fn take_back<W: WriteRows>(rows: &mut W, act: &Act) -> Result<Undone,
     if !records.is_empty() {
         super::table::take_back(rows, records, &mut undone)?;
     }
+    super::text::take_back(rows, act.rows.iter().filter(|did| did.is_letters()).collect(), &mut undone)?;
     sorted.sort_by_key(|did| total_of(did).map(|(replica, _)| replica != author));
     for did in sorted {
         let fate = match total_of(did) {

@@ -146,13 +146,13 @@ impl UndoStack {
         &mut self,
         overlay: &mut Overlay<S>,
         mut act: Act,
-        edits: &[Option<RowKey>],
+        edits: &[Option<Did>],
         mono_ms: u64,
     ) {
         if edits.iter().any(Option::is_some) {
             // Rows that only create or compact a text are not the user's changes.
             act.kept = edits.iter().filter(|edit| edit.is_none()).count() as u64;
-            act.rows.extend(edits.iter().flatten().map(|typing| Did::new(typing, &[], None)));
+            act.rows.extend(edits.iter().flatten().cloned());
         }
         if let Some(reverting) = self.reverting.take() {
             return self.replace_reverted(overlay, reverting, &act);

@@ -94,8 +94,12 @@ impl<S: Store> Engine<S> {
         let Some(act) = space.undo.begin_revert(&space.overlay, direction)? else { return Ok((None, None)) };
         let result = space.transact(now, |transaction| {
             let mut undone = take_back(transaction, &act)?;
-            let edits: Vec<RowKey> =
-                act.rows.iter().filter(|did| did.is_typing()).map(|did| did.key.clone()).collect();
+            let edits: Vec<RowKey> = act
+                .rows
+                .iter()
+                .filter(|did| did.is_typing() && !did.is_letters())
+                .map(|did| did.key.clone())
+                .collect();
             match text {
                 Some(revert) => revert(transaction, &edits, &mut undone)?,
                 None => undone.fixed += edits.len() as u64,

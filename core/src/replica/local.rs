@@ -22,7 +22,7 @@ use crate::replica::reader::Reader;
 use crate::replica::space::Space;
 use crate::replica::transaction::Transaction;
 use crate::row::{
-    Act, DELTA_FIELDS, Delta, DeltaStart, Deps, Did, DotRuns, Entry, Kind, Name, Named, RowKey, Wrote,
+    Act, DELTA_FIELDS, Delta, DeltaStart, Deps, Did, DotRuns, Entry, Kind, Name, Named, TEXT_MARK, Wrote,
     chain_after, write_put,
 };
 use crate::state::meta::Incarnation;
@@ -73,6 +73,7 @@ impl<S: Store> Space<S> {
             .map_or_else(|| { self.clock }.tick(now.wall_ms), |pending| pending.timestamp);
         let reader = Reader { overlay: &self.overlay, wall_ms: now.wall_ms };
         let mut transaction = Transaction::new(reader, first, time, &mut self.local.staged);
+        transaction.keeps_undo = self.undo.limit > 0;
         let result = write(&mut transaction);
         let Transaction { names, edits, .. } = transaction;
         let result =
@@ -98,7 +99,7 @@ impl<S: Store> Space<S> {
         own: Incarnation,
         first: Dot,
         names: u64,
-        edits: &[Option<RowKey>],
+        edits: &[Option<Did>],
     ) -> Result<Option<Dot>, WriteError> {
         let loaded = self.overlay.changes().rows.len();
         let Some(size) = self.prepare(first, names).inspect_err(|_| self.overlay.unload(loaded))? else {
@@ -216,6 +217,8 @@ impl<S: Store> Space<S> {
                 Kind::QUEUE => {}
                 // Later changes of a document depend on this one.
                 Kind::DOCUMENT => act.kept += 1,
+                // A text reports its letters itself.
+                Kind::TEXT if key.element().first() != Some(&TEXT_MARK) => {}
                 _ => act.rows.push(Did::new(key, self.overlay.live(*row), wrote)),
             }
         }

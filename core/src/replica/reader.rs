@@ -161,6 +161,15 @@ impl<S: Store> ReadRows for Reader<'_, S> {
         Some(self.overlay.recent.end())
     }
 
+    fn state_below(&self) -> Option<u64> {
+        self.state()
+    }
+
+    #[inline]
+    fn visit_changed(&self, state: u64, visit: &mut dyn FnMut(&RowKey)) -> bool {
+        self.changed_since(state).map(|keys| keys.for_each(visit)).is_some()
+    }
+
     fn scan(&self, object: &Object, from: &[u8], visit: VisitRows<'_>) -> Result<(), ReadError> {
         let from = object.row(from).map_err(DataError::from)?;
         Ok(self.overlay.scan_rows(object.prefix(), from.as_bytes(), false, &mut |key, entries| {

@@ -12,7 +12,7 @@ use crate::replica::pending::Staged;
 use crate::replica::reader::Reader;
 use crate::row::expiry::is_expired;
 use crate::row::{
-    DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, scan_under,
+    DataError, Did, Entry, Kind, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, scan_under,
 };
 use crate::state::indexes::IndexSpec;
 use crate::state::recent::RecentRows;
@@ -32,8 +32,9 @@ pub struct Transaction<'a, S> {
     recent: RecentRows,
     /// The number of [fresh](WriteRows::fresh) dots that it has given out.
     pub(super) names: u64,
-    /// See [`WriteRows::note_edit`].
-    pub(super) edits: Vec<Option<RowKey>>,
+    /// See [`WriteRows::note_edit`] and [`WriteRows::note_letters`].
+    pub(super) edits: Vec<Option<Did>>,
+    pub(super) keeps_undo: bool,
 }
 
 impl<'a, S: Store> Transaction<'a, S> {
@@ -46,7 +47,7 @@ impl<'a, S: Store> Transaction<'a, S> {
     ) -> Self {
         staged.clear();
         let (dropped, forces, recent, names, edits) = Default::default();
-        Self { reader, dot, time, staged, dropped, forces, recent, names, edits }
+        Self { reader, dot, time, staged, dropped, forces, recent, names, edits, keeps_undo: false }
     }
 
     /// The rows that changed last before this transaction, and those that it has written.
@@ -144,6 +145,16 @@ impl<S: Store> ReadRows for Transaction<'_, S> {
         self.reader.state().filter(|_| self.staged.len() == self.dropped)
     }
 
+    fn state_below(&self) -> Option<u64> {
+        self.reader.state()
+    }
+
+    #[inline]
+    fn visit_changed(&self, state: u64, visit: &mut dyn FnMut(&RowKey)) -> bool {
+        self.staged.numbers().for_each(|number| visit(self.staged.key(number)));
+        self.reader.visit_changed(state, visit)
+    }
+
     fn scan(&self, object: &Object, from: &[u8], visit: VisitRows<'_>) -> Result<(), WriteError> {
         let first = object.row(from).map_err(DataError::from)?;
         let scan = |visit: VisitRows<'_>| Ok(self.reader.scan(object, from, visit)?);
@@ -228,7 +239,15 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
     }
 
     fn note_edit(&mut self, typing: Option<RowKey>) {
-        self.edits.push(typing);
+        self.edits.push(typing.map(|typing| Did::new(&typing, &[], None)));
+    }
+
+    fn keeps_undo(&self) -> bool {
+        self.keeps_undo
+    }
+
+    fn note_letters(&mut self, key: RowKey, letters: Payload) {
+        self.edits.push(Some(Did::of_letters(key, letters)));
     }
 }
 

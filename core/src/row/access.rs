@@ -49,7 +49,7 @@ pub enum DataError {
         /// How many items there are.
         length: usize,
     },
-    /// An operation on a document is invalid.
+    /// An operation on a document or a text is invalid.
     #[error("{0}")]
     Document(Box<str>),
     /// The transaction is too large.
@@ -89,6 +89,16 @@ pub trait ReadRows {
     /// only within one source, such as one engine since it was opened.
     fn state(&self) -> Option<u64> {
         None
+    }
+
+    /// Like [`ReadRows::state`], for the rows below a running transaction.
+    fn state_below(&self) -> Option<u64> {
+        None
+    }
+
+    /// Visits the rows that changed since such a state, with repetitions. Returns `false` if they are not known.
+    fn visit_changed(&self, _state: u64, _visit: &mut dyn FnMut(&RowKey)) -> bool {
+        false
     }
 
     /// Visits the live rows of an object below element `end`, or from its last one, in reverse key order, until the visitor
@@ -148,6 +158,14 @@ pub trait WriteRows: ReadRows {
     /// Reports an edit of a document to the undo history, if there is one. `typing` names an edit of text; other edits
     /// cannot be undone.
     fn note_edit(&mut self, _typing: Option<RowKey>) {}
+
+    /// Whether an undo history records this transaction.
+    fn keeps_undo(&self) -> bool {
+        false
+    }
+
+    /// Reports letters of a text to the undo history. The element of `key` is 1 if they were inserted, and 0 if they were deleted.
+    fn note_letters(&mut self, _key: RowKey, _letters: Payload) {}
 }
 
 /// The writes of a transaction, and the number of fresh names that it used.

@@ -9,8 +9,11 @@ use core::cmp::Reverse;
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Timestamp;
-use crate::id::Dot;
+use crate::id::{Dot, ReplicaId};
 use crate::row::{Entry, Kind, Payload, RowKey};
+
+/// The first byte of the element of a text's mark. Undo treats no other rows of a text as rows.
+pub(crate) const TEXT_MARK: u8 = 0;
 
 /// Identifies an entry of a row by its dot and timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -62,13 +65,26 @@ impl Did {
         Self { key: key.clone(), before: sorted.into_iter().map(was).collect(), wrote }
     }
 
-    /// Whether it names an edit of text instead of a row. The key then ends with the hash of an Automerge change.
+    /// Letters that an edit of a text inserted or deleted; see [`WriteRows::note_letters`](crate::row::WriteRows::note_letters).
+    pub(crate) fn of_letters(key: RowKey, payload: Payload) -> Self {
+        let name = Name { dot: Dot::new(ReplicaId::from_u128(0), 0), time: 0 };
+        Self { key, before: alloc::vec![Was { name, payload }], wrote: None }
+    }
+
+    pub(crate) fn is_letters(&self) -> bool {
+        self.key.kind() == Kind::TEXT && self.key.element().len() == 1
+    }
+
+    /// Whether it names an edit of text instead of a row. In a document, the key then ends with the hash of an Automerge change.
     pub(crate) fn is_typing(&self) -> bool {
-        self.key.kind() == Kind::DOCUMENT
+        self.key.kind() == Kind::DOCUMENT || self.is_letters()
     }
 
     /// The key prefix that all edits of one text share.
     pub(crate) fn text(&self) -> Option<&[u8]> {
+        if self.is_letters() {
+            return Some(self.key.object_bytes());
+        }
         let (text, _hash) = self.key.as_bytes().split_last_chunk::<32>()?;
         self.is_typing().then_some(text)
     }

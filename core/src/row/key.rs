@@ -56,9 +56,11 @@ impl Kind {
     pub const TABLE: Self = Self(14);
     /// [`crate::crdt::Fenced`].
     pub const FENCED: Self = Self(15);
+    /// [`crate::crdt::Text`].
+    pub const TEXT: Self = Self(16);
 
     /// The kinds that this version knows, with their display names.
-    pub const KNOWN: [(Self, &'static str); 15] = [
+    pub const KNOWN: [(Self, &'static str); 16] = [
         (Self::PN_COUNTER, "counter"),
         (Self::G_COUNTER, "growing-counter"),
         (Self::OR_SET, "set"),
@@ -74,6 +76,7 @@ impl Kind {
         (Self::QUEUE, "queue"),
         (Self::TABLE, "table"),
         (Self::FENCED, "fenced"),
+        (Self::TEXT, "text"),
     ];
 
     /// Whether its elements are keys, of which all [spellings](crate::Value::spellings) name one row.

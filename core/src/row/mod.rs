@@ -27,7 +27,7 @@ pub(crate) mod stored;
 pub(crate) use access::scan_under;
 pub use access::{DataError, ReadRows, VisitRows, WriteRows, Writes};
 pub use act::Undone;
-pub(crate) use act::{Act, Did, Name, Wrote};
+pub(crate) use act::{Act, Did, Name, TEXT_MARK, Wrote};
 pub(crate) use bytes::Bytes;
 pub use carry::{Carry, Named};
 pub(crate) use delta::{DELTA_FIELDS, DeltaBytes, DeltaStart, chain_after, chain_start, take_put, write_put};

@@ -1,4 +1,4 @@
-//! An LRU cache of loaded documents, limited in bytes.
+//! An LRU cache of loaded documents or texts, limited in bytes.
 //!
 //! Loading a document takes milliseconds, and users edit one for minutes. Each cached document has its own lock. An
 //! evicted document is loaded from its rows again on the next use.
@@ -6,37 +6,42 @@
 //! Lock order: replica, cache, document. Never lock the replica while holding a document's lock.
 
 use std::collections::{BTreeMap, HashMap};
+use std::hash::Hash;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-
-use rejoin_core::crdt::DocumentView;
-use rejoin_core::crdt::document::Loaded;
 
 /// Default size of the cache, in estimated bytes.
 pub(crate) const BYTES: usize = 64 * 1024 * 1024;
 
-/// A document that several handles share.
-pub(crate) type Shared = Arc<Mutex<Loaded>>;
+/// A view whose object is read from a copy in memory.
+pub(crate) trait Loadable: Clone + Eq + Hash {
+    type Loaded;
 
-struct Cached {
-    shared: Shared,
+    /// A copy that has not read its rows yet.
+    fn unloaded(&self) -> Self::Loaded;
+}
+
+/// A copy that several handles share.
+pub(crate) type Shared<V> = Arc<Mutex<<V as Loadable>::Loaded>>;
+
+struct Cached<V: Loadable> {
+    shared: Shared<V>,
     bytes: usize,
     /// The value of the `uses` counter at the last use.
     used: u64,
 }
 
-#[derive(Default)]
-struct Inner {
-    held: HashMap<DocumentView, Cached>,
+struct Inner<V: Loadable> {
+    held: HashMap<V, Cached<V>>,
     /// The documents ordered by last use, so that eviction does not scan thousands of small ones.
-    order: BTreeMap<u64, DocumentView>,
+    order: BTreeMap<u64, V>,
     bytes: usize,
     uses: u64,
 }
 
-/// The document cache of one space.
-pub(crate) struct Documents {
+/// The cache of one space, for one data type.
+pub(crate) struct Cache<V: Loadable> {
     limit: usize,
-    inner: Mutex<Inner>,
+    inner: Mutex<Inner<V>>,
 }
 
 /// Locks a mutex and ignores poisoning. After a panic, the next refresh from the rows repairs the document.
@@ -44,13 +49,16 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl Documents {
+impl<V: Loadable> Cache<V> {
     pub(crate) fn new(limit: usize) -> Self {
-        Self { limit, inner: Mutex::default() }
+        Self {
+            limit,
+            inner: Mutex::new(Inner { held: HashMap::new(), order: BTreeMap::new(), bytes: 0, uses: 0 }),
+        }
     }
 
     /// Returns the cache slot of a view, and marks it as used. The document may not be loaded yet.
-    pub(crate) fn of(&self, view: &DocumentView) -> Shared {
+    pub(crate) fn of(&self, view: &V) -> Shared<V> {
         let mut inner = lock(&self.inner);
         inner.uses += 1;
         let used = inner.uses;
@@ -60,13 +68,13 @@ impl Documents {
             inner.order.remove(&before);
             return shared;
         }
-        let shared = Arc::new(Mutex::new(Loaded::new(view.clone())));
+        let shared = Arc::new(Mutex::new(view.unloaded()));
         inner.held.insert(view.clone(), Cached { shared: shared.clone(), bytes: 0, used });
         shared
     }
 
     /// Records a document's size, then evicts the least recently used documents while the cache is over its limit.
-    pub(crate) fn weigh(&self, view: &DocumentView, bytes: usize) {
+    pub(crate) fn weigh(&self, view: &V, bytes: usize) {
         let mut inner = lock(&self.inner);
         let Some(held) = inner.held.get_mut(view) else { return };
         let before = std::mem::replace(&mut held.bytes, bytes);
@@ -79,7 +87,7 @@ impl Documents {
     }
 
     /// Returns the number of cached documents and their estimated bytes.
-    #[cfg(test)]
+    #[cfg(all(test, feature = "document"))]
     fn held(&self) -> (usize, usize) {
         let inner = lock(&self.inner);
         assert_eq!(inner.held.len(), inner.order.len());
@@ -87,13 +95,15 @@ impl Documents {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "document"))]
 mod tests {
+    use rejoin_core::crdt::DocumentView;
+
     use super::*;
 
     #[test]
     fn eviction_is_lru_and_keeps_one_oversized_document() {
-        let documents = Documents::new(100);
+        let documents = Cache::new(100);
         let view = |name: &str| DocumentView::at(name).unwrap();
         for name in ["a", "b", "c"] {
             documents.of(&view(name));

@@ -1,0 +1,320 @@
+//! The bytes of a page or note: the length of its letters, the letters as UTF-8, then operations until the end.
+//!
+//! An operation is a varint whose lowest two bits give its kind. The operations move a cursor: an id, a run, and the *shift* of the index
+//! against the letter's number. Differences are zigzag varints.
+//!
+//! | kind | rest of the varint | then |
+//! |--:|---|---|
+//! | 0 | a count: the next letters stand at the cursor | |
+//! | 1 | a count: the ids at the cursor are deleted | |
+//! | 2 | 4 × steps to leave + steps to enter, at most 3 | after a 3, the number of further steps; the steps. The shift becomes 0 |
+//! | 3 | 0: another session; 1: another number; 2: another shift | the difference. Another session begins at number 0 |
+//!
+//! A step is the difference of its rank, and the number of its name in this row. The next unused number is followed by the name: owner
+//! (4 bytes), turn, session (4 bytes). Ranks are relative to the previous step, and the first to the last rank or index at its depth.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use super::piece::{Facts, Id, Piece, narrow, wide};
+use super::place::{DEPTH, FAR, Place, Run, Step, common, is_same};
+use crate::codec::number::{self, apart, difference};
+use crate::row::Payload;
+
+const LETTERS: u64 = 0;
+const DELETED: u64 = 1;
+const RUN: u64 = 2;
+const SESSION: u64 = 3;
+const NUMBER: u64 = 7;
+const SHIFT: u64 = 11;
+
+#[derive(Clone, Debug, Default)]
+struct Cursor {
+    session: u64,
+    number: i32,
+    shift: i32,
+    /// The index after the last letter.
+    index: i32,
+    /// The steps of this row, without their ranks.
+    names: Vec<Step>,
+}
+
+fn signed(number: i32) -> u64 {
+    i64::from(number).cast_unsigned()
+}
+
+fn split(id: Id) -> (u64, i32) {
+    (u64::try_from(id >> 32).expect("an id has 96 bits"), narrow(id & 0xffff_ffff))
+}
+
+/// Writes one row. Typing and backspacing change its last operation instead of adding one.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Encoder {
+    text: String,
+    operations: Vec<u8>,
+    cursor: Cursor,
+    run: Option<Run>,
+    /// The kind and count of the last operation, and where it begins.
+    last: (u64, i32, usize),
+    /// Where the operations for the last deletion begin, and the cursor's session and number there.
+    before_deletion: (usize, u64, i32),
+}
+
+impl Encoder {
+    pub(super) const fn len(&self) -> usize {
+        self.text.len() + self.operations.len()
+    }
+
+    #[inline]
+    pub(super) fn letters(&mut self, piece: &Piece<&str>) {
+        self.seek(piece.id);
+        if !self.run.as_ref().is_some_and(|run| is_same(run, &piece.place.run)) {
+            self.enter(&piece.place.run);
+        }
+        let shift = piece.place.index - self.cursor.number;
+        if shift != self.cursor.shift {
+            self.push(SHIFT, difference(signed(self.cursor.shift), signed(shift)));
+            self.cursor.shift = shift;
+        }
+        self.text.push_str(piece.text);
+        self.count(LETTERS, piece.count);
+        self.cursor.index = piece.place.index + piece.count;
+    }
+
+    #[inline]
+    pub(super) fn deleted(&mut self, ids: &Range<Id>) {
+        let ((kind, before, _), mut count) = (self.last, narrow(ids.end - ids.start));
+        if kind == DELETED && split(ids.end) == (self.cursor.session, self.cursor.number - before) {
+            let length;
+            (length, self.cursor.session, self.cursor.number) = self.before_deletion;
+            self.operations.truncate(length);
+            (self.last, count) = (Default::default(), count + before);
+        }
+        if self.last.0 != DELETED || split(ids.start) != (self.cursor.session, self.cursor.number) {
+            self.before_deletion = (self.operations.len(), self.cursor.session, self.cursor.number);
+        }
+        self.seek(ids.start);
+        self.count(DELETED, count);
+    }
+
+    #[inline]
+    pub(super) fn payload(&self) -> Payload {
+        let [low, high, ..] = self.text.len().to_le_bytes();
+        let length = if self.text.len() < 128 { &[low][..] } else { &[low | 128, high << 1 | low >> 7] };
+        assert!(self.text.len() < 1 << 14, "rows are cut far below this length");
+        Payload::join(&[length, self.text.as_bytes(), &self.operations]).expect("a row is short")
+    }
+
+    #[inline]
+    fn count(&mut self, kind: u64, mut count: i32) {
+        self.cursor.number += count;
+        if self.last.0 == kind && self.last.1 > 0 {
+            self.operations.truncate(self.last.2);
+            count += self.last.1;
+        }
+        self.last = (kind, count, self.operations.len());
+        number::push(&mut self.operations, signed(count) << 2 | kind);
+    }
+
+    fn push(&mut self, operation: u64, argument: u64) {
+        number::push(&mut self.operations, operation);
+        number::push(&mut self.operations, argument);
+        self.last = Default::default();
+    }
+
+    #[inline]
+    fn seek(&mut self, id: Id) {
+        let (session, number) = split(id);
+        if session != self.cursor.session {
+            self.push(SESSION, difference(self.cursor.session, session));
+            (self.cursor.session, self.cursor.number) = (session, 0);
+        }
+        if number != self.cursor.number {
+            self.push(NUMBER, difference(signed(self.cursor.number), signed(number)));
+            self.cursor.number = number;
+        }
+    }
+
+    fn enter(&mut self, run: &Run) {
+        let (before, bytes) = (self.run.as_deref().unwrap_or_default(), &mut self.operations);
+        let shared = common(before, run);
+        let (left, entered) = ((before.len() - shared) as u64, (run.len() - shared) as u64);
+        number::push(bytes, (left << 2 | entered.min(3)) << 2 | RUN);
+        if entered >= 3 {
+            number::push(bytes, entered - 3);
+        }
+        let mut rank = before.get(shared).map_or(self.cursor.index, |step| step.rank);
+        for step in &run[shared..] {
+            number::push(bytes, difference(signed(rank), signed(step.rank)));
+            rank = step.rank;
+            let (name, names) = (Step { rank: 0, ..*step }, &mut self.cursor.names);
+            let known = names.iter().position(|known| *known == name);
+            number::push(bytes, known.unwrap_or(names.len()) as u64);
+            if known.is_none() {
+                names.push(name);
+                bytes.extend(name.owner.to_le_bytes());
+                number::push(bytes, difference(0, signed(name.turn)));
+                bytes.extend(name.session.to_le_bytes());
+            }
+        }
+        (self.run, self.cursor.shift, self.last) = (Some(run.clone()), 0, Default::default());
+    }
+}
+
+/// A number that differs from `from` by the next varint, if it is at most `most` with either sign.
+fn take_near(bytes: &mut &[u8], from: i32, most: i32) -> Option<i32> {
+    let number = apart(signed(from), number::take(bytes).ok()?).cast_signed();
+    i32::try_from(number).ok().filter(|number| (-most..=most).contains(number))
+}
+
+fn take_tag(bytes: &mut &[u8]) -> Option<u32> {
+    let (tag, rest) = bytes.split_first_chunk()?;
+    *bytes = rest;
+    Some(u32::from_le_bytes(*tag))
+}
+
+/// Adds the facts of a row. Returns `false`, and adds nothing, if the row is invalid.
+pub(super) fn decode<'a>(bytes: &'a [u8], facts: &mut Facts<'a>) -> bool {
+    let (letters, deleted) = (facts.letters.len(), facts.deleted.len());
+    let is_valid = decode_all(bytes, facts).is_some();
+    if !is_valid {
+        facts.letters.truncate(letters);
+        facts.deleted.truncate(deleted);
+    }
+    is_valid
+}
+
+fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
+    let length = number::take_length(&mut bytes).ok()?;
+    let (text, mut bytes) = bytes.split_at_checked(length)?;
+    let mut text = core::str::from_utf8(text).ok()?;
+    let (is_ascii, mut cursor) = (text.is_ascii(), Cursor::default());
+    // The run at each depth of the path, if a letter has used it. Its later letters share the allocation.
+    let (mut path, mut runs): (Vec<Step>, Vec<Option<Run>>) = Default::default();
+    while !bytes.is_empty() {
+        match number::take(&mut bytes).ok()? {
+            SESSION => {
+                (cursor.session, cursor.number) = (apart(cursor.session, number::take(&mut bytes).ok()?), 0)
+            }
+            NUMBER => {
+                cursor.number = take_near(&mut bytes, cursor.number, FAR).filter(|number| *number >= 0)?
+            }
+            SHIFT => cursor.shift = take_near(&mut bytes, cursor.shift, i32::MAX)?,
+            operation if operation & 3 == RUN => {
+                let kept = take_path(operation >> 2, &mut bytes, &mut cursor, &mut path)?;
+                runs.truncate(kept);
+                runs.resize(path.len(), None);
+            }
+            operation => {
+                let count = i32::try_from(operation >> 2)
+                    .ok()
+                    .filter(|count| (1..=FAR - cursor.number).contains(count))?;
+                let id = Id::from(cursor.session) << 32 | wide(cursor.number) as Id;
+                if operation & 3 == DELETED {
+                    facts.deleted.push(id..id + wide(count) as Id);
+                } else if operation & 3 == LETTERS {
+                    let index = cursor
+                        .number
+                        .checked_add(cursor.shift)
+                        .filter(|index| (1 - FAR..=FAR - count).contains(index))?;
+                    let length = match is_ascii {
+                        true => wide(count),
+                        false => {
+                            text.char_indices().nth(wide(count) - 1).map(|(at, last)| at + last.len_utf8())?
+                        }
+                    };
+                    let (letters, rest) = text.split_at_checked(length)?;
+                    let run = runs.last_mut()?.get_or_insert_with(|| path.as_slice().into()).clone();
+                    facts.letters.push(Piece { id, place: Place { run, index }, count, text: letters });
+                    (text, cursor.index) = (rest, index + count);
+                } else {
+                    return None;
+                }
+                cursor.number += count;
+            }
+        }
+    }
+    text.is_empty().then_some(())
+}
+
+/// Changes the path. Returns how many of its steps stay.
+fn take_path(counts: u64, bytes: &mut &[u8], cursor: &mut Cursor, path: &mut Vec<Step>) -> Option<usize> {
+    let kept = path.len().checked_sub(usize::try_from(counts >> 2).ok()?)?;
+    let entered = if counts & 3 == 3 { number::take(bytes).ok()?.checked_add(3)? } else { counts & 3 };
+    let mut rank = path.get(kept).map_or(cursor.index, |step| step.rank);
+    path.truncate(kept);
+    for _ in 0..entered {
+        rank = take_near(bytes, rank, FAR).filter(|_| path.len() < DEPTH)?;
+        let name = number::take_length(bytes).ok()?;
+        if name == cursor.names.len() {
+            let (owner, turn, session) = (take_tag(bytes)?, take_near(bytes, 0, FAR)?, take_tag(bytes)?);
+            cursor.names.push(Step { rank: 0, owner, turn, session });
+        }
+        path.push(Step { rank, ..*cursor.names.get(name)? });
+    }
+    cursor.shift = 0;
+    Some(kept)
+}
+
+/// A place alone, as a row with one letter.
+pub(super) fn encode_place(place: &Place) -> Payload {
+    let mut encoder = Encoder::default();
+    encoder.letters(&Piece { id: 0, place: place.clone(), count: 1, text: "." });
+    encoder.payload()
+}
+
+pub(super) fn decode_place(bytes: &[u8]) -> Option<Place> {
+    let mut facts = Facts::default();
+    decode_all(bytes, &mut facts)?;
+    facts.letters.pop().map(|piece| piece.place)
+}
+
+/// The size at which a row is full.
+pub(super) const ROW_BYTES: usize = 4096;
+
+/// Writes facts into as many rows as they need.
+#[derive(Clone, Debug, Default)]
+pub(super) struct RowWriter {
+    pub(super) full: Vec<Payload>,
+    pub(super) open: Encoder,
+}
+
+impl RowWriter {
+    #[inline]
+    pub(super) fn letters(&mut self, piece: &Piece<&str>) {
+        if self.open.len() + piece.text.len() <= ROW_BYTES {
+            return self.open.letters(piece);
+        }
+        let mut rest = piece.clone();
+        while rest.count > 0 {
+            self.make_room();
+            self.open.letters(&rest.take_bytes(ROW_BYTES - self.open.len()));
+        }
+    }
+
+    #[inline]
+    pub(super) fn deleted(&mut self, ids: &Range<Id>) {
+        self.make_room();
+        self.open.deleted(ids);
+    }
+
+    /// Ends the open row.
+    pub(super) fn cut(&mut self) {
+        if self.open.len() > 0 {
+            self.full.push(core::mem::take(&mut self.open).payload());
+        }
+    }
+
+    pub(super) fn finish(mut self) -> Vec<Payload> {
+        self.cut();
+        self.full
+    }
+
+    #[inline]
+    fn make_room(&mut self) {
+        if self.open.len() + 16 > ROW_BYTES {
+            self.cut();
+        }
+    }
+}

@@ -1,0 +1,201 @@
+//! The facts that rows state, and their sum.
+
+use alloc::string::String;
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use super::place::{At, Place, is_same};
+
+/// Identifies a letter: its session, then its number in the lowest 32 bits.
+pub(super) type Id = u128;
+
+/// Letters with consecutive ids and indexes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Piece<T> {
+    pub(super) id: Id,
+    pub(super) place: Place,
+    /// The number of letters.
+    pub(super) count: i32,
+    pub(super) text: T,
+}
+
+/// A count of letters as a length.
+#[inline]
+pub(super) const fn wide(count: i32) -> usize {
+    count.unsigned_abs() as usize
+}
+
+/// A number of letters that is known to be small.
+#[inline]
+pub(super) fn narrow(count: impl TryInto<i32>) -> i32 {
+    count.try_into().ok().expect("a piece is short")
+}
+
+/// The byte at which a letter of a text with `count` letters begins.
+#[inline]
+pub(super) fn byte_of(text: &str, count: usize, letter: usize) -> usize {
+    match text.len() == count {
+        true => letter,
+        false => text.char_indices().nth(letter).map_or(text.len(), |(byte, _)| byte),
+    }
+}
+
+/// The start of the letter that a byte belongs to.
+pub(super) fn boundary(text: &str, byte: usize) -> usize {
+    (0..=byte).rfind(|byte| text.is_char_boundary(*byte)).unwrap_or(0)
+}
+
+impl<T> Piece<T> {
+    pub(super) const fn ids(&self) -> Range<Id> {
+        self.id..self.id + self.count.unsigned_abs() as Id
+    }
+}
+
+impl Piece<String> {
+    pub(super) fn borrowed(&self) -> Piece<&str> {
+        Piece { id: self.id, place: self.place.clone(), count: self.count, text: &self.text }
+    }
+}
+
+impl<'a> Piece<&'a str> {
+    /// Removes the first `count` letters, and returns them.
+    #[inline]
+    pub(super) fn take(&mut self, count: i32) -> Self {
+        let (text, rest) = self.text.split_at(byte_of(self.text, wide(self.count), wide(count)));
+        let first = Self { id: self.id, place: self.place.clone(), count, text };
+        self.id += wide(count) as Id;
+        self.place.index += count;
+        (self.count, self.text) = (self.count - count, rest);
+        first
+    }
+
+    /// Like [`Piece::take`] for the letters that fill about `bytes`, and at least one.
+    #[inline]
+    pub(super) fn take_bytes(&mut self, bytes: usize) -> Self {
+        if self.text.len() <= bytes {
+            return self.take_all();
+        }
+        let count = self.text[..boundary(self.text, bytes)].chars().count();
+        self.take(narrow(count).max(1))
+    }
+
+    #[inline]
+    fn take_all(&mut self) -> Self {
+        let all = self.clone();
+        (self.count, self.text) = (0, "");
+        all
+    }
+
+    fn part(&self, ids: &Range<Id>) -> Piece<&'a str> {
+        let mut rest = self.clone();
+        rest.take(narrow(ids.start - self.id));
+        rest.take(narrow(ids.end - ids.start))
+    }
+}
+
+/// What some rows state.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Facts<'a> {
+    pub(super) letters: Vec<Piece<&'a str>>,
+    pub(super) deleted: Vec<Range<Id>>,
+}
+
+/// Sorts ranges, and joins those that touch.
+pub(super) fn united(mut ranges: Vec<Range<Id>>) -> Vec<Range<Id>> {
+    ranges.sort_by_key(|range| range.start);
+    ranges.dedup_by(|next, range| {
+        let touches = next.start <= range.end;
+        if touches {
+            range.end = range.end.max(next.end);
+        }
+        touches
+    });
+    ranges
+}
+
+/// The [united] ranges that overlap `ids`.
+pub(super) fn overlapping<'a>(ranges: &'a [Range<Id>], ids: &Range<Id>) -> &'a [Range<Id>] {
+    let ranges = &ranges[ranges.partition_point(|range| range.end <= ids.start)..];
+    &ranges[..ranges.iter().take_while(|range| range.start < ids.end).count()]
+}
+
+/// Visits the parts of `ids` that lie inside of the [united] ranges, or else those outside.
+fn cut(ids: Range<Id>, ranges: &[Range<Id>], is_inside: bool, visit: &mut dyn FnMut(Range<Id>)) {
+    let mut from = ids.start;
+    for range in overlapping(ranges, &ids).iter().chain([&(ids.end..ids.end)]) {
+        let inside = range.start.max(ids.start)..range.end.min(ids.end);
+        let part = if is_inside { inside.clone() } else { from..inside.start };
+        from = inside.end;
+        if !part.is_empty() {
+            visit(part);
+        }
+    }
+}
+
+/// The letters whose ids lie inside of the [united] ranges, or else those outside.
+pub(super) fn select<'a>(
+    letters: Vec<Piece<&'a str>>,
+    ranges: &[Range<Id>],
+    is_inside: bool,
+) -> Vec<Piece<&'a str>> {
+    let mut selected = Vec::with_capacity(letters.len());
+    for piece in letters {
+        if !is_inside && overlapping(ranges, &piece.ids()).is_empty() {
+            selected.push(piece);
+        } else {
+            cut(piece.ids(), ranges, is_inside, &mut |part| selected.push(piece.part(&part)));
+        }
+    }
+    selected
+}
+
+/// The ids that are the same letters at the same places in two [sums](Facts::summed).
+pub(super) fn unchanged(before: &[Piece<&str>], after: &[Piece<&str>]) -> Vec<Range<Id>> {
+    let (mut same, mut before, mut after) = (Vec::new(), before, after);
+    while let ([one, ..], [other, ..]) = (before, after) {
+        let both = one.id.max(other.id)..one.ids().end.min(other.ids().end);
+        if !both.is_empty() && one.part(&both) == other.part(&both) {
+            same.push(both);
+        }
+        if one.ids().end <= other.ids().end { before = &before[1..] } else { after = &after[1..] }
+    }
+    united(same)
+}
+
+impl Facts<'_> {
+    /// The live letters and the deleted ids, each once and sorted by id.
+    pub(super) fn summed(mut self) -> Self {
+        self.letters.sort_by_key(|piece| piece.id);
+        // If two rows disagree about a letter, the first piece wins on every replica.
+        let mut end = 0;
+        self.letters.retain_mut(|piece| {
+            let is_new = piece.ids().end > end;
+            if is_new && piece.id < end {
+                piece.take(narrow(end - piece.id));
+            }
+            end = end.max(piece.ids().end);
+            is_new
+        });
+        let deleted = united(self.deleted);
+        Self { letters: select(self.letters, &deleted, false), deleted }
+    }
+
+    /// The facts about the ids inside of the [united] ranges, or else about those outside.
+    pub(super) fn select(&self, ranges: &[Range<Id>], is_inside: bool) -> Self {
+        let mut deleted = Vec::new();
+        self.deleted
+            .iter()
+            .for_each(|ids| cut(ids.clone(), ranges, is_inside, &mut |part| deleted.push(part)));
+        Self { letters: select(self.letters.clone(), ranges, is_inside), deleted }
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = Range<Id>> {
+        self.letters.iter().map(Piece::ids).chain(self.deleted.iter().cloned())
+    }
+}
+
+/// Whether the letters at `id` and `place` directly follow those that end at `end` and `last`.
+#[inline]
+pub(super) fn continues(end: Id, last: At<'_>, id: Id, place: &Place) -> bool {
+    end == id && last.index == place.index && is_same(last.run, &place.run)
+}

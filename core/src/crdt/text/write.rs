@@ -1,0 +1,358 @@
+//! Edits of letters. Each changes the text in memory, and writes its facts into a note.
+//!
+//! Edits that join one delta share a note, which each of them writes again. The engine hashes and sends only the last version.
+
+use alloc::vec::Vec;
+use core::ops::Range;
+
+use super::codec::RowWriter;
+use super::format::Edges;
+use super::loaded::{Held, LoadedText};
+use super::piece::{Facts, Piece, narrow, wide};
+use super::place::{At, DEPTH, Gap, Place};
+use super::rope::{Pos, Unit};
+use super::session::{Class, Session};
+use super::undo::UndoNotes;
+use super::wrong;
+use crate::clock::Timestamp;
+use crate::limits::DELTA_BYTES;
+use crate::row::{DataError, DeltaError, Payload, RowKey, WriteRows};
+
+/// A later edit does not join a note of this size.
+const NOTE_BYTES: usize = 512;
+
+/// The note that edits are written into.
+#[derive(Clone, Debug, Default)]
+pub(super) struct OpenNote {
+    writer: RowWriter,
+    /// Its row and payload, once written. The held row is updated when the note is closed.
+    written: Option<(RowKey, Payload)>,
+    /// The time of its delta.
+    time: Timestamp,
+    is_changed: bool,
+    /// How many letters it deletes.
+    pub(super) deletes: u64,
+    /// The closed notes: their count, their bytes, and how many ids they delete.
+    pub(super) closed: (usize, usize, u64),
+    undo: Option<UndoNotes>,
+}
+
+impl OpenNote {
+    #[inline]
+    pub(super) fn held(&self, row: &RowKey) -> Option<&[Payload]> {
+        self.written.as_ref().filter(|(key, _)| key == row).map(|(_, payload)| core::slice::from_ref(payload))
+    }
+}
+
+impl LoadedText {
+    /// Replaces a range with `text`. If a position is invalid, nothing changes.
+    #[inline]
+    pub fn replace<W: WriteRows>(
+        &mut self,
+        rows: &mut W,
+        unit: Unit,
+        range: Range<usize>,
+        text: &str,
+    ) -> Result<(), W::Error> {
+        self.replace_all(rows, unit, [(range, text)])
+    }
+
+    /// Like [`LoadedText::replace`] for each edit in turn, and faster. The edits before an invalid one are written.
+    #[inline]
+    pub fn replace_all<'a, W: WriteRows>(
+        &mut self,
+        rows: &mut W,
+        unit: Unit,
+        edits: impl IntoIterator<Item = (Range<usize>, &'a str)>,
+    ) -> Result<(), W::Error> {
+        self.writing(rows, |this, rows| {
+            edits.into_iter().try_for_each(|(range, text)| this.splice(rows, unit, range, text))
+        })
+    }
+
+    /// Runs edits, then writes their note and compacts if that is due.
+    #[inline]
+    pub(super) fn writing<W: WriteRows, T>(
+        &mut self,
+        rows: &mut W,
+        edit: impl FnOnce(&mut Self, &mut W) -> Result<T, W::Error>,
+    ) -> Result<T, W::Error> {
+        let is_new = Session::keep(&mut self.session, rows, self.salt);
+        if is_new || self.note.time != rows.time() || self.note.writer.open.len() >= NOTE_BYTES {
+            self.close_note();
+            self.note.time = rows.time();
+        }
+        if rows.keeps_undo() {
+            self.note.undo = Some(UndoNotes::default());
+        }
+        let result = edit(self, rows);
+        if let Some(undo) = self.note.undo.take() {
+            undo.report(rows, self.view.object())?;
+        }
+        if core::mem::take(&mut self.note.is_changed) {
+            self.write_note(rows)?;
+            if self.needs_compaction() {
+                self.compact_some(rows)?;
+            }
+        }
+        result
+    }
+
+    #[inline]
+    fn splice<W: WriteRows>(
+        &mut self,
+        rows: &mut W,
+        unit: Unit,
+        range: Range<usize>,
+        text: &str,
+    ) -> Result<(), W::Error> {
+        let at = range.start;
+        let [mut pos, end] = self.range(unit, range.clone())?;
+        if text.len() > DELTA_BYTES {
+            return Err(DataError::Delta(DeltaError::TooLarge).into());
+        }
+        let mut replaced = None;
+        if pos != end {
+            replaced = self.letters.shown.place(pos).filter(|_| !text.is_empty()).map(At::owned);
+            let remaining = self.len(unit) - range.len();
+            self.delete_until(unit, at, pos, remaining);
+            if text.is_empty() {
+                return Ok(());
+            }
+            pos = self.seek(unit, at)?;
+        }
+        if text.is_empty() {
+            return Ok(());
+        }
+        let count = text.chars().count();
+        let find = |this: &Self, pos| {
+            this.place_in([pos; 2], replaced.as_ref(), |gap| this.session().place(gap, count))
+        };
+        let place = match find(self, pos) {
+            Some(place) => place,
+            None => {
+                let place = self.make_room(rows, unit, at, &find)?;
+                pos = self.seek(unit, at)?;
+                place
+            }
+        };
+        let piece = self.note_letters(place, narrow(count), text);
+        self.letters.shown.insert(pos, &piece);
+        Ok(())
+    }
+
+    /// Deletes from a position on, until the text has the length `remaining`.
+    #[inline]
+    fn delete_until(&mut self, unit: Unit, at: usize, mut pos: Pos, remaining: usize) {
+        loop {
+            let (rope, left) = (&self.letters.shown, self.len(unit) - remaining);
+            let mut count = narrow(wide(rope.rest(pos)).min(left));
+            if unit != Unit::Chars {
+                let width =
+                    |letter: char| if unit == Unit::Bytes { letter.len_utf8() } else { letter.len_utf16() };
+                let ends = rope.piece(pos, count).text.chars().scan(0, |end, letter| {
+                    *end += width(letter);
+                    Some(*end)
+                });
+                count = narrow(ends.take_while(|end| *end <= left).count());
+            }
+            self.delete(pos, count);
+            if self.len(unit) == remaining {
+                return;
+            }
+            pos = self.letters.shown.seek(unit, at).expect("the position was valid");
+        }
+    }
+
+    /// Deletes at most the rest of a span, and the hidden letters at its places.
+    #[inline]
+    pub(super) fn delete(&mut self, pos: Pos, count: i32) {
+        let piece = self.letters.shown.piece(pos, count);
+        self.note.undo.iter_mut().for_each(|undo| undo.add(false, &piece));
+        let (ids, place) = (piece.ids(), piece.place);
+        self.letters.shown.remove(pos, count);
+        self.note.writer.deleted(&ids);
+        self.letters
+            .take_hidden(0, &place, count)
+            .iter()
+            .for_each(|twin| self.note.writer.deleted(&twin.ids()));
+        self.note.deletes += wide(count) as u64;
+        self.note.is_changed = true;
+    }
+
+    /// Deletes the letters at consecutive places. Returns whether there were any.
+    pub(super) fn delete_at(&mut self, first: &Place, count: i32) -> bool {
+        let length = self.len(Unit::Chars);
+        while let Some((pos, count)) =
+            self.letters.shown.find_in(&first.run, first.index, first.index + count)
+        {
+            self.delete(pos, count);
+        }
+        self.len(Unit::Chars) < length
+    }
+
+    /// Writes letters at those of their places that are free. Returns whether any were.
+    pub(super) fn insert_at(&mut self, mut rest: Piece<&str>) -> bool {
+        let length = self.len(Unit::Chars);
+        while rest.count > 0 {
+            let (rope, Place { run, index }) = (&self.letters.shown, &rest.place);
+            let taken = rope.find_in(run, *index, index + rest.count);
+            let (free, taken) = taken
+                .map_or((rest.count, 0), |(pos, count)| (rope.piece(pos, count).place.index - index, count));
+            let part = rest.take(free);
+            if free > 0 {
+                let piece = self.note_letters(part.place, free, part.text);
+                self.letters.add(0, piece, None);
+            }
+            rest.take(taken);
+        }
+        self.len(Unit::Chars) > length
+    }
+
+    /// Gives new letters their ids, and writes them into the note.
+    #[inline]
+    fn note_letters<'a>(&mut self, place: Place, count: i32, text: &'a str) -> Piece<&'a str> {
+        let piece = Piece { id: self.session_mut().ids(count), place, count, text };
+        self.note.undo.iter_mut().for_each(|undo| undo.add(true, &piece));
+        self.note.writer.letters(&piece);
+        self.note.is_changed = true;
+        piece
+    }
+
+    /// Finds a place between the letters around a range. Letters that replace others get the marks of the first, which is `replaced`.
+    #[inline]
+    pub(super) fn place_in(
+        &self,
+        [from, end]: [Pos; 2],
+        replaced: Option<&Place>,
+        find: impl Fn(Gap<'_>) -> Option<Place>,
+    ) -> Option<Place> {
+        let gap = Gap { low: self.letters.shown.place_before(from), high: self.letters.shown.place(end) };
+        if self.marks.all.is_empty() {
+            return find(gap);
+        }
+        let replaced = replaced
+            .map(Place::at)
+            .filter(|at| Some(*at) > gap.low && gap.high.is_none_or(|high| *at < high));
+        find(self.marks.narrow(Gap { low: replaced.or(gap.low), ..gap })).or_else(|| find(gap))
+    }
+
+    /// Writes the letters around a position again with short paths, until `find` finds a place there.
+    ///
+    /// Each level up may rewrite four times as many letters, so the work for each insertion stays small.
+    pub(super) fn make_room<W: WriteRows>(
+        &mut self,
+        rows: &mut W,
+        unit: Unit,
+        at: usize,
+        find: &dyn Fn(&Self, Pos) -> Option<Place>,
+    ) -> Result<Place, W::Error> {
+        for level in 1..=DEPTH / 8 {
+            let (rope, pos, depth) = (&self.letters.shown, self.seek(unit, at)?, DEPTH - 8 * level);
+            let near = rope.place_before(pos).or_else(|| rope.place(pos));
+            let Some(run) = near.and_then(|near| near.run.get(..depth)).map(Into::into) else { continue };
+            let [from, end] = [i32::MIN, i32::MAX].map(|index| match depth {
+                0 if index < 0 => Pos::default(),
+                0 => rope.end(),
+                _ => rope.find(At { run: &run, index }),
+            });
+            let [first, last] = [from, end].map(|pos| rope.before(pos)[Unit::Chars]);
+            let gap = Gap { low: rope.place_before(from), high: rope.place(end) };
+            let is_small = depth == 0 || last - first <= 64 << (2 * level);
+            let Some(place) = self.session().place(gap, last - first).filter(|_| is_small && first < last)
+            else {
+                continue;
+            };
+            let (text, edges) = (rope.slice(from, end), Edges::inside(self, &run));
+            self.delete_until(Unit::Chars, first, from, self.len(Unit::Chars) - (last - first));
+            self.insert_at(Piece { id: 0, place, count: narrow(last - first), text: &text });
+            edges.move_all(self, rows)?;
+            if let Some(place) = find(self, self.seek(unit, at)?) {
+                return Ok(place);
+            }
+        }
+        Err(wrong("the text has no room at this position: insert elsewhere, or copy it into a new text")
+            .into())
+    }
+
+    #[inline]
+    pub(super) fn session(&self) -> &Session {
+        self.session.as_ref().expect("edits run in a session")
+    }
+
+    #[inline]
+    pub(super) fn session_mut(&mut self) -> &mut Session {
+        self.session.as_mut().expect("edits run in a session")
+    }
+
+    pub(super) fn new_key(&mut self, class: Class) -> Result<RowKey, DataError> {
+        self.session.as_mut().expect("edits run in a session").key(self.view.object(), class)
+    }
+
+    #[inline]
+    fn write_note<W: WriteRows>(&mut self, rows: &mut W) -> Result<(), W::Error> {
+        for payload in core::mem::take(&mut self.note.writer.full) {
+            self.put_note(rows, payload)?;
+            self.hold_note();
+        }
+        self.put_note(rows, self.note.writer.open.payload())
+    }
+
+    #[inline]
+    fn put_note<W: WriteRows>(&mut self, rows: &mut W, payload: Payload) -> Result<(), W::Error> {
+        let key = match self.note.written.take() {
+            Some((key, _)) => key,
+            None => {
+                let key = self.new_key(Class::Note)?;
+                self.rows.insert(key.clone(), Held::default());
+                key
+            }
+        };
+        if self.unsure.last() != Some(&key) {
+            self.unsure.push(key.clone());
+        }
+        self.note.written = Some((key.clone(), payload.clone()));
+        rows.put(key, payload)
+    }
+
+    /// Makes the next edit begin a new note.
+    pub(super) fn close_note(&mut self) {
+        self.note.writer = RowWriter::default();
+        self.hold_note();
+    }
+
+    fn hold_note(&mut self) {
+        let deletes = core::mem::take(&mut self.note.deletes);
+        let Some((key, payload)) = self.note.written.take() else { return };
+        let (count, bytes, deleted) = self.note.closed;
+        self.note.closed = (count + 1, bytes + payload.len(), deleted + deletes);
+        // Its extent is not worth a decoding, because notes are few.
+        self.rows.insert(
+            key,
+            Held { payloads: alloc::vec![payload], extent: 0..u128::MAX, is_sound: true, deletes },
+        );
+    }
+
+    pub(super) fn count_notes(&mut self) {
+        let notes =
+            self.rows.iter().filter(|(key, held)| held.is_sound && Class::of(key) == Some(Class::Note));
+        self.note.closed =
+            notes.fold((0, 0, 0), |sum, (_, held)| (sum.0 + 1, sum.1 + held.bytes(), sum.2 + held.deletes));
+    }
+
+    /// Writes new pages or notes.
+    pub(super) fn put_rows<W: WriteRows>(
+        &mut self,
+        rows: &mut W,
+        class: Class,
+        payloads: Vec<Payload>,
+    ) -> Result<(), W::Error> {
+        for payload in payloads {
+            let key = self.new_key(class)?;
+            self.rows.insert(key.clone(), Held::read(core::slice::from_ref(&payload), &mut Facts::default()));
+            self.unsure.push(key.clone());
+            rows.put(key, payload)?;
+        }
+        Ok(())
+    }
+}
