@@ -258,8 +258,7 @@ async fn tell_incidents(node: &Node, listens: &Notify, reader: Reader) {
         let mut before = std::mem::take(&mut told);
         for space in node.open_spaces() {
             let seen: &mut u64 = told.entry(space.id()).or_insert(before.remove(&space.id()).unwrap_or(0));
-            // A space that has been shut down has no incidents.
-            for Incident { number, what } in space.incidents().get().unwrap_or_default() {
+            for Incident { number, what } in space.past_incidents() {
                 if number >= *seen {
                     *seen = number + 1;
                     // A space reports a device again each time it wakes.
@@ -302,7 +301,7 @@ pub(crate) fn incidents(spaces: &[Space]) -> Vec<String> {
     let mut said = Vec::new();
     for space in spaces {
         let name = space.name();
-        for Incident { what, .. } in space.incidents().get().unwrap_or_default() {
+        for Incident { what, .. } in space.past_incidents() {
             match what {
                 What::Engine(Event::NewIncarnation { .. }) => said.push(format!(
                     "the store of {name} was moved or restored, so it is a copy: its data is intact, and it writes under a new id from now on"

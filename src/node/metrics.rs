@@ -198,7 +198,7 @@ fn figures(space: &Space) -> Figures {
 
 impl Space {
     pub(super) fn incident_count(&self) -> u64 {
-        self.incidents().get().unwrap_or_default().last().map_or(0, |incident| incident.number + 1)
+        self.past_incidents().last().map_or(0, |incident| incident.number + 1)
     }
 }
 

@@ -6,8 +6,17 @@ use std::path::{Path, PathBuf};
 use crate::command::{self, Line};
 use crate::{cache, files, npm};
 
-pub(crate) const CRATES: [&str; 9] =
-    ["rejoin-core", "rejoin-net", "rejoin", "rejoin-agree", "rejoin-fleet", "rejoin-forms", "rejoin-gateway", "rejoin-demo", "rejoin-cli"];
+pub(crate) const CRATES: [&str; 9] = [
+    "rejoin-core",
+    "rejoin-net",
+    "rejoin",
+    "rejoin-agree",
+    "rejoin-fleet",
+    "rejoin-forms",
+    "rejoin-gateway",
+    "rejoin-demo",
+    "rejoin-cli",
+];
 
 /// Makes all packages in `target/dist`.
 pub(crate) fn run(top: &Path) -> Result<(), String> {

@@ -93,7 +93,7 @@ pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
 async fn store(space: &Space) -> Check {
     let name = space.name();
     let what = format!("store of {name}");
-    let failed = space.incidents().get().unwrap_or_default().into_iter().rev().find_map(|it| match it.what {
+    let failed = space.past_incidents().into_iter().rev().find_map(|it| match it.what {
         What::Engine(Event::StoreFailed { error }) => Some(error),
         _ => None,
     });
