@@ -55,5 +55,5 @@ fn known(feature: &Feature) -> Result<&str> {
     }
     let known = Feature::known().map(Feature::name).collect::<Vec<_>>().join(", ");
     let words = format!("this version of rejoin has no feature `{feature}`: it has {known}");
-    Err(ValueError::Custom(words.into()).into())
+    Err(ValueError::Custom(words).into())
 }
