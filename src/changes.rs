@@ -29,6 +29,7 @@ pub enum Change {
         /// The current value, or `None` if the row was removed.
         ///
         /// It is just `true` for a set, a counter, a document, the position of a list item and the stage of a job.
+        /// For a text it is always `true`, also after a deletion: read the text.
         value: Option<Value>,
         /// The author of the current value.
         author: Option<ReplicaId>,
@@ -87,6 +88,19 @@ fn report(changes: impl Iterator<Item = Result<Change>>, mut has_missed: bool) -
             Err(_) => has_missed = true,
         }
     }
+    // The rows of a text mean nothing one by one. Keep one that names an author, if any does.
+    report.dedup_by(|next, kept| match (&*next, &*kept) {
+        (
+            Change::Row { kind: Kind::TEXT, path, time, .. },
+            Change::Row { kind: Kind::TEXT, path: same, time: earlier, .. },
+        ) if path == same => {
+            if time > earlier {
+                std::mem::swap(next, kept);
+            }
+            true
+        }
+        _ => false,
+    });
     report.extend(has_missed.then_some(Change::Missed { reports: 1 }));
     Some(report)
 }
@@ -105,9 +119,12 @@ pub(crate) fn key_of(row: &RowKey) -> Option<Value> {
 /// The user-visible value of an entry, which depends on the kind of the object.
 pub(crate) fn value_of(row: &RowKey, entry: &Entry) -> Value {
     match row.kind() {
-        Kind::OR_SET | Kind::PN_COUNTER | Kind::G_COUNTER | Kind::BOUNDED_COUNTER | Kind::DOCUMENT => {
-            Value::Bool(true)
-        }
+        Kind::OR_SET
+        | Kind::PN_COUNTER
+        | Kind::G_COUNTER
+        | Kind::BOUNDED_COUNTER
+        | Kind::DOCUMENT
+        | Kind::TEXT => Value::Bool(true),
         Kind::TABLE => record_of(row, std::slice::from_ref(entry)).unwrap_or(Value::Null),
         Kind::LIST => ListView::value_of(entry).unwrap_or(Value::Bool(true)),
         Kind::QUEUE if JobId::of(row).is_none_or(|(_, is_state)| is_state) => Value::Bool(true),
@@ -128,6 +145,7 @@ fn describe(replica: &Replica, row: &RowKey) -> Result<Change> {
     let kind = row.kind();
     let key = key_of(row);
     let value = record_of(row, &entries).or_else(|| newest.map(|entry| value_of(row, entry)));
+    let value = value.or((kind == Kind::TEXT).then_some(Value::Bool(true)));
     let (author, time) = (newest.map(|entry| entry.dot.replica), newest.map(|entry| entry.timestamp()));
     Ok(Change::Row { kind, path: row.path().to_owned(), key, value, author, time })
 }

@@ -266,6 +266,9 @@ const fn rule(kind: Kind) -> &'static str {
         }
         Kind::LOG => "each line stays until it is trimmed; lines are in the order of their times",
         Kind::QUEUE => "a job is there until any device has done it",
+        Kind::TEXT => {
+            "each character stays until a device that had seen it deletes it; a row is a piece of the text or a mark"
+        }
         Kind::DOCUMENT => {
             "the changes of all devices are merged by the rules of Automerge; `doc history` lists them"
         }

@@ -55,7 +55,7 @@ impl Scope {
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub struct Shown {
-    /// The winning value. It is just `true` for sets, counters, documents and the positions of list items.
+    /// The winning value. It is just `true` for sets, counters, texts, documents and the positions of list items.
     pub value: Value,
     /// Concurrent values that did not win. A record of a table has none: its value is the merged record.
     pub others: Vec<Value>,
@@ -175,7 +175,7 @@ impl Anew {
             }
             ControlFlow::Continue(())
         })?;
-        Ok(page)
+        Ok(one_for_each_text(page))
     }
 }
 
@@ -243,7 +243,10 @@ impl Feed {
                 let origin = Some(Origin { author, local: Some(author) == own });
                 changed(&key, before.as_slice(), after.as_slice(), origin, (0, time.millis()))
             });
-            return Ok(Some(Step::Changes(Page { changes: changes.collect(), cursor: place })));
+            return Ok(Some(Step::Changes(Page {
+                changes: one_for_each_text(changes.collect()),
+                cursor: place,
+            })));
         }
         let Some((records, cursor)) = self.replica.read_feed(&place, PAGE)? else {
             return self.restart().map(Some);
@@ -257,7 +260,7 @@ impl Feed {
             let Record { key, before, after, origin, commit, millis, .. } = record;
             changed(key, before, after, *origin, (*commit, *millis))
         });
-        Ok(Some(Step::Changes(Page { changes: changes.collect(), cursor })))
+        Ok(Some(Step::Changes(Page { changes: one_for_each_text(changes.collect()), cursor })))
     }
 
     /// Returns the position after the last returned step.
@@ -355,7 +358,18 @@ fn changed(
     let (kind, path, key) = (row.kind(), row.path().to_owned(), key_of(row));
     let [before, after] = [before, after].map(|entries| shown(row, entries));
     let time = after.as_ref().map_or(millis, |after| after.time.millis());
+    // A text is still there when one of its rows is removed.
+    let after = after.or_else(|| before.clone().filter(|_| kind == Kind::TEXT));
     Changed { kind, path, key, before, after, origin, commit, time }
+}
+
+/// Joins the neighbouring rows of a text that one author changed in one commit, because they mean nothing one by one.
+fn one_for_each_text(mut changes: Vec<Changed>) -> Vec<Changed> {
+    changes.dedup_by(|next, kept| {
+        [next.kind, kept.kind] == [Kind::TEXT; 2]
+            && (&next.path, next.commit, next.origin) == (&kept.path, kept.commit, kept.origin)
+    });
+    changes
 }
 
 fn shown(row: &RowKey, entries: &[Entry]) -> Option<Shown> {

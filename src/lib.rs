@@ -73,7 +73,7 @@ pub use handles::{
     Adopted, BoundedCounter, Checkpoints, Counter, Duplicate, Fenced, Flag, Index, Job, Line, List, LiveMap,
     LiveQuery, Log, Map, MultiRegister, Plan, Query, Queue, RecordPage, RecordScan, Register, ResultChange,
     RowChange, RowChanges, Set, Table, TableBatch, TableQuery, Text, TextEditor, TextWriter, Trim,
-    Unreadable,
+    Unreadable, spans_to_html, spans_to_markdown, spans_to_plain,
 };
 #[cfg(feature = "document")]
 pub use handles::{Document, TextEdits, TextWatch};

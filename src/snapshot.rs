@@ -5,7 +5,7 @@ use rejoin_core::row::Kind;
 use rejoin_net::replica::Storage;
 
 use crate::handles::{key_of, pairs, whole};
-use crate::{BoundedCounter, Counter, List, Map, Query, Register, Result, Set, Space};
+use crate::{BoundedCounter, Counter, List, Map, Query, Register, Result, Set, Space, Text, TextSpan};
 use rejoin_core::crdt::Keys;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -96,6 +96,11 @@ impl Snapshot {
     /// Returns the value of a register.
     pub fn value<T: DeserializeOwned>(&self, register: &Register<T>) -> Result<Option<T>> {
         register.0.decoder()?.optional(None, register.0.view()?.get(&self.rows())?)
+    }
+
+    /// Returns a text with its marks, like [`Text::spans`].
+    pub fn spans(&self, text: &Text) -> Result<Vec<TextSpan>> {
+        Ok(text.at.view()?.load(&self.rows())?.spans())
     }
 
     /// Returns the path and kind of each object, sorted by path. Reads one row per object.

@@ -19,7 +19,7 @@ const MERGED: &str = "rejoin/merged";
 impl Space {
     /// Copies the data of another space into this one, as changes of this device. The other space stays as it is.
     ///
-    /// Counters are added. Sets, lists, logs, queues and documents are combined. Of two values in a map, register or
+    /// Counters are added. Sets, lists, logs, queues, texts and documents are combined. Of two values in a map, register or
     /// flag, the newer one wins. Equal data is skipped. Merging again adds only what a counter has gained since.
     ///
     /// # Errors
@@ -66,10 +66,11 @@ fn total(snapshot: &Snapshot, path: &str, kind: Kind) -> Result<Option<i64>> {
     }))
 }
 
-/// Whether two lists or documents have equal content. Their rows differ even then.
+/// Whether two lists, texts or documents have equal content. Their rows differ even then.
 fn is_equal([one, other]: [&Space; 2], path: &str, kind: Kind) -> Result<bool> {
     Ok(match kind {
         Kind::LIST => one.list::<Value>(path).values()? == other.list(path).values()?,
+        Kind::TEXT => one.text(path).spans()? == other.text(path).spans()?,
         #[cfg(feature = "document")]
         Kind::DOCUMENT => one.document(path).get::<Value>("")? == other.document(path).get("")?,
         _ => false,

@@ -65,7 +65,7 @@ pub use table::{
     Adopted, Duplicate, LiveQuery, Plan, RecordPage, RecordScan, ResultChange, Table, TableBatch, TableQuery,
 };
 pub(crate) use table::{adopted_version, is_adopted, mark_adopted};
-pub use text::{Text, TextEditor, TextWriter};
+pub use text::{Text, TextEditor, TextWriter, spans_to_html, spans_to_markdown, spans_to_plain};
 #[cfg(feature = "document")]
 pub use typing::{TextEdits, TextWatch};
 

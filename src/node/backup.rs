@@ -236,10 +236,10 @@ fn check_shrinking(path: &Path, new_rows: impl Fn(&SpaceId) -> Result<u64>) -> R
     let (mut old, mut last) = (BTreeMap::<SpaceId, u64>::new(), None);
     // A damaged backup is compared as far as it can be read.
     let _ = backup::visit_rows(path, &mut |space, key, entries| {
-        // Queues drain, values expire and documents are compacted, all without a loss.
+        // Queues drain, values expire, and texts and documents are compacted, all without a loss.
         let counts = match key.kind() {
             Kind::QUEUE | Kind::ONCE => false,
-            Kind::DOCUMENT => last.replace((space, key.object())) != Some((space, key.object())),
+            Kind::DOCUMENT | Kind::TEXT => last.replace((space, key.object())) != Some((space, key.object())),
             kind => entries.iter().any(|entry| expiry(kind, &entry.payload).is_none()),
         };
         *old.entry(space).or_default() += u64::from(counts);

@@ -32,6 +32,7 @@ mod shelf;
 mod sleeping;
 mod tables;
 mod testing;
+mod text_forms;
 mod traces;
 #[cfg(feature = "document")]
 mod typing;

@@ -1,6 +1,10 @@
 //! Texts that several people edit at once.
 
+#[cfg(feature = "document")]
+mod convert;
 mod editor;
+mod export;
+mod spans;
 mod writer;
 
 use std::hash::{BuildHasher, RandomState};
@@ -14,6 +18,7 @@ use rejoin_core::row::DataError;
 use rejoin_net::replica::Storage;
 
 pub use editor::TextEditor;
+pub use export::{spans_to_html, spans_to_markdown, spans_to_plain};
 pub use writer::TextWriter;
 
 use super::At;
