@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{IsTerminal, Read};
 
 use clap::Parser;
+use encoding_rs::Encoding;
 
 use crate::arguments::{Arguments, Backup, Command, RequestArguments, Restore};
 use crate::failure::{Failure, talk};
@@ -18,7 +19,7 @@ pub(crate) struct Request {
     pub(crate) arguments: RequestArguments,
     /// Whether the answer is printed as JSON.
     pub(crate) json: bool,
-    /// The input of `batch`, `doc text` or `protect`.
+    /// The input of `batch`, `text`, `doc text` or `protect`.
     pub(crate) input: Option<String>,
     /// The input of `import`.
     pub(crate) file: Option<File>,
@@ -32,7 +33,14 @@ impl Request {
             (_, None) => (None, None),
             (Command::Import(_), Some(path)) => (None, Some(input::open(path)?)),
             (Command::Protect { .. }, _) => (Some(passphrase()?), None),
-            (_, Some(path)) => (Some(text(&input::open(path)?)?), None),
+            (Command::Text(command), Some(path)) => {
+                let given = command.input().and_then(|input| input.encoding);
+                (Some(text(&input::open(path)?, given, "a text: split it into several texts")?), None)
+            }
+            (_, Some(path)) => {
+                let what = "one transaction: split it, or use `rejoin import`";
+                (Some(text(&input::open(path)?, None, what)?), None)
+            }
         };
         arguments.quote_texts();
         Ok(Self { words, arguments, json, input, file })
@@ -97,13 +105,12 @@ fn passphrase() -> Result<String, Failure> {
         .map_err(|error| Failure::other(format!("cannot read the passphrase: {error}")))
 }
 
-fn text(file: &File) -> Result<String, Mistake> {
+/// `limit` names what the input may be too large for, and what to do then.
+fn text(file: &File, given: Option<&'static Encoding>, limit: &str) -> Result<String, Mistake> {
     if file.metadata()?.len() > TEXT_BYTES {
-        return Err(Mistake(
-            "the input is too large for one transaction: split it, or use `rejoin import`".into(),
-        ));
+        return Err(Mistake(format!("the input is too large for {limit}")));
     }
-    let ((file, guess), mut text) = (encoding::utf8(file, None)?, String::new());
+    let ((file, guess), mut text) = (encoding::utf8(file, given)?, String::new());
     guess.iter().for_each(|guess| talk(guess));
     input::from_start(&file)?.read_to_string(&mut text)?;
     Ok(text)

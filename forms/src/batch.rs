@@ -3,7 +3,7 @@
 use rejoin::core::ReplicaId;
 use rejoin::core::error::CodecError;
 use rejoin::core::row::{FieldEdit, Fields};
-use rejoin::{Batch, Space, Value};
+use rejoin::{Batch, Space, Unit, Value};
 use serde::Deserialize;
 use serde_json::Value as Json;
 
@@ -47,6 +47,23 @@ enum Act {
     Unset { table: String, patch: Value, unset: Field },
     Upsert { table: String, upsert: Value, record: Record },
     Discard { table: String, rm: Value },
+    Rewrite { text: String, put: String },
+    Extend { text: String, push: String },
+    Splice { text: String, from: usize, to: usize, insert: String, unit: Option<Named> },
+    Mark { text: String, from: usize, to: usize, mark: String, value: Value, unit: Option<Named> },
+}
+
+/// A unit of positions, by its name.
+#[derive(Deserialize)]
+#[serde(try_from = "String")]
+struct Named(Unit);
+
+impl TryFrom<String> for Named {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<Self, Self::Error> {
+        crate::text::unit(&name).map(Self)
+    }
 }
 
 /// A JSON object.
@@ -107,11 +124,17 @@ impl Act {
             | Self::Unset { table, .. }
             | Self::Upsert { table, .. }
             | Self::Discard { table, .. } => table,
+            Self::Rewrite { text, .. }
+            | Self::Extend { text, .. }
+            | Self::Splice { text, .. }
+            | Self::Mark { text, .. } => text,
         }
     }
 
     /// Returns the path of a stale fenced line.
     fn apply(self, space: &Space, batch: &mut Batch<'_, '_>) -> Option<String> {
+        let counted =
+            |path: &str, unit: Option<Named>| space.text(path).units(unit.map_or(Unit::Chars, |unit| unit.0));
         match self {
             Self::Put { map, put, value } => batch.put(&space.map::<Value, Value>(&map), put, value),
             Self::Delete { map, rm } => batch.delete(&space.map::<Value, Value>(&map), &rm),
@@ -143,13 +166,24 @@ impl Act {
                 Change::Upsert(edits_at(&[], record.0)).apply(batch, &table, &upsert);
             }
             Self::Discard { table, rm } => Change::Remove.apply(batch, &table, &rm),
+            Self::Rewrite { text, put } => batch.text(&space.text(&text), |writer| writer.set(&put)),
+            Self::Extend { text, push } => batch.text(&space.text(&text), |writer| {
+                let end = writer.len();
+                writer.replace(end..end, &push)
+            }),
+            Self::Splice { text, from, to, insert, unit } => {
+                batch.text(&counted(&text, unit), |writer| writer.replace(from..to, &insert));
+            }
+            Self::Mark { text, from, to, mark, value, unit } => {
+                batch.text(&counted(&text, unit), |writer| writer.mark(from..to, &mark, &value))
+            }
         }
         None
     }
 }
 
 /// The valid field combinations for each kind of object. They must match [`Act`].
-const FORMS: [(&str, &[&[&str]]); 9] = [
+const FORMS: [(&str, &[&[&str]]); 10] = [
     ("map", &[&["put", "value"], &["rm"]]),
     ("set", &[&["add"], &["rm"]]),
     ("counter", &[&["add"]]),
@@ -170,6 +204,7 @@ const FORMS: [(&str, &[&[&str]]); 9] = [
         ],
     ),
     ("fenced", &[&["token", "put"]]),
+    ("text", &[&["put"], &["push"], &["from", "to", "insert"], &["from", "to", "mark", "value"]]),
 ];
 
 /// Explains why a line is not an [`Act`], and names the wrong field. The error of an untagged enum does not.
@@ -191,7 +226,9 @@ fn what_is_wrong(line: &Json) -> String {
     };
     let forms: Vec<String> = acts.iter().map(|act| format!("`{}`", act.join("` and `"))).collect();
     let forms = forms.join(", or ");
-    let others: Vec<&str> = fields.keys().map(String::as_str).filter(|field| *field != object).collect();
+    let has_unit = object == "text" && fields.contains_key("from");
+    let is_other = |field: &&str| *field != object && !(has_unit && *field == "unit");
+    let others: Vec<&str> = fields.keys().map(String::as_str).filter(is_other).collect();
     if let Some(unknown) = others.iter().find(|field| !acts.concat().contains(field)) {
         return format!("`{unknown}` is not a field of a {object}, which takes {forms}");
     }
@@ -206,6 +243,9 @@ fn what_is_wrong(line: &Json) -> String {
     }
     if object == "table" {
         return "`record` must be a JSON object, and `at` or `unset` a field such as \"tags\" or \"tags/red\"".into();
+    }
+    if object == "text" {
+        return "`from` and `to` must be positions, `unit` chars, utf16 or bytes, and `put`, `push`, `insert` and `mark` text".into();
     }
     if object == "fenced" {
         return "`token` must be a whole number of at least 0".into();

@@ -9,6 +9,7 @@ mod mistake;
 pub mod number;
 pub mod record;
 mod rows;
+pub mod text;
 pub mod words;
 
 pub use mistake::{Mistake, Place};

@@ -15,6 +15,7 @@ use super::fleet::Fleet;
 use super::history::{Adopt, Feed, Revoke};
 use super::objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
 use super::table::Table;
+use super::text::Text;
 use super::values::{bytes, relay, time};
 use crate::observe::Format;
 
@@ -250,6 +251,9 @@ updated, and no change is lost. An old hub is cut off too: `rejoin status` names
     /// Add jobs to a work queue, and process them.
     #[command(subcommand)]
     Queue(Queue),
+    /// Read and edit a text. Several people can edit it at once, and it can have marks such as bold.
+    #[command(subcommand)]
+    Text(Text),
     /// Read and edit a document. It holds text and nested data that several people can edit at once.
     #[command(subcommand)]
     Doc(Doc),
@@ -473,6 +477,7 @@ impl Command {
                 Some(target)
             }
             Self::Queue(command) => Some(command.target()),
+            Self::Text(command) => Some(&command.of().target),
             Self::Doc(command) => Some(command.target()),
             Self::Register(command) => Some(command.target()),
             Self::Fenced(Fenced::Put { target, .. } | Fenced::Get { target }) => Some(target),

@@ -209,6 +209,27 @@ queue fail board/mails 7f0000019b32a1f4c01c6be935a705834b87f02b308496e8ae0000000
 queue fail board/mails 7f0000019b32a1f4c01c6be935a705834b87f02b308496e8ae0000000000000001 --for-good
 queue retry board/mails 7f0000019b32a1f4c01c6be935a705834b87f02b308496e8ae0000000000000001
 queue retry board/mails 7f0000019b32a1f4c01c6be935a705834b87f02b308496e8ae0000000000000001 --json
+text get board/note
+text get board/note 4..9
+text get board/note --format markdown
+text len board/note
+text len board/note --unit bytes
+text set board/note 'We build.'
+text set board/note --file note.txt         # writes only the difference
+text insert board/note 3 'will '
+text insert board/note end ' Soon.'
+text delete board/note 3..8
+text delete board/note 9.. --unit utf16
+text replace board/note 3..8 ship
+text replace board/note ..2 You
+text mark board/note 3..8 bold
+text mark board/note 0..2 link https://example.org
+text unmark board/note 3..8 bold
+text unmark board/note .. link
+text from-doc board/note board/plan body
+text from-doc board/note archive/plan steps/0/notes
+text to-doc board/note board/plan body
+text to-doc board/note archive/plan drafts/first
 doc get board/plan
 doc get board/plan steps/0
 doc set board/plan owner/name Ada

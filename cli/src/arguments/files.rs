@@ -40,7 +40,9 @@ Lines: {\"map\": PATH, \"put\": KEY, \"value\": V}  {\"map\": PATH, \"rm\": KEY}
        {\"set\": PATH, \"add\": E}  {\"set\": PATH, \"rm\": E}  {\"register\": PATH, \"put\": V}
        {\"list\": PATH, \"push\": V}  {\"log\": PATH, \"append\": V}  {\"fenced\": PATH, \"token\": N, \"put\": V}
        {\"table\": PATH, \"insert\": KEY, \"record\": R}  the same with \"upsert\" or \"replace\"  {\"table\": PATH, \"rm\": KEY}
-       {\"table\": PATH, \"patch\": KEY, \"record\": R}  the same with \"at\": FIELD  {\"table\": PATH, \"patch\": KEY, \"unset\": FIELD}")]
+       {\"table\": PATH, \"patch\": KEY, \"record\": R}  the same with \"at\": FIELD  {\"table\": PATH, \"patch\": KEY, \"unset\": FIELD}
+       {\"text\": PATH, \"put\": S}  {\"text\": PATH, \"push\": S}  {\"text\": PATH, \"from\": N, \"to\": N, \"insert\": S}
+       {\"text\": PATH, \"from\": N, \"to\": N, \"mark\": NAME, \"value\": V}  both with positions also take \"unit\"")]
 pub(crate) struct Batch {
     /// The space's name, or the start of its id.
     pub(crate) space: String,

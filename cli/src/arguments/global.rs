@@ -10,6 +10,7 @@ use super::agreement::Fenced;
 use super::command::Command;
 use super::files::{Batch, Import};
 use super::objects::{Doc, List, Log, Map, Query, Queue, Register, Set};
+use super::text::Text;
 use super::values::token;
 
 /// The devices that must confirm a change, and how long to wait for them.
@@ -73,6 +74,10 @@ impl RequestArguments {
         match &self.command {
             Command::Import(Import { file, .. }) | Command::Batch(Batch { file, .. }) => Some(file),
             Command::Doc(Doc::Text { text, .. }) if text == "-" && !self.as_text => Some("-"),
+            Command::Text(command) => {
+                let input = command.input()?;
+                input.file.as_deref().or_else(|| (input.text == "-" && !self.as_text).then_some("-"))
+            }
             Command::Protect { off: false } => Some("-"),
             _ => None,
         }
@@ -93,6 +98,7 @@ impl RequestArguments {
             | Command::Log(Log::Append { value, .. })
             | Command::Queue(Queue::Push { value, .. })
             | Command::Doc(Doc::Set { value, .. } | Doc::Insert { value, .. } | Doc::Push { value, .. })
+            | Command::Text(Text::Mark { value, .. })
             | Command::Here { set: Some(value), .. } => vec![value],
             Command::Query(Query { equal, from, to, .. }) => equal.iter_mut().chain(from).chain(to).collect(),
             _ => Vec::new(),

@@ -17,7 +17,7 @@ const TASKS: [(&str, &[&str]); 10] = [
     ("Create and share", &["new", "ticket", "join", "serve", "sync", "fleet", "require"]),
     (
         "Read and write",
-        &["table", "map", "counter", "bounded", "set", "register", "list", "log", "queue", "doc"],
+        &["table", "map", "counter", "bounded", "set", "register", "list", "log", "queue", "text", "doc"],
     ),
     ("Inspect", &["status", "peers", "here", "services", "spaces", "ls", "explain", "diff", "doctor"]),
     ("Many rows at once", &["import", "export", "batch", "query", "merge"]),

@@ -12,6 +12,7 @@ pub(crate) mod help;
 mod history;
 mod objects;
 pub(crate) mod table;
+pub(crate) mod text;
 mod values;
 
 pub(crate) use access::{Access, Http, NewAccess};

@@ -5,13 +5,14 @@ use std::ops::ControlFlow;
 use rejoin::core::crdt::document::{self, Loaded};
 use rejoin::core::crdt::{
     BoundedCounterView, DocumentView, FencedView, FlagView, GCounterView, Keys, ListView, LogView,
-    LwwMapView, LwwRegisterView, MvRegisterView, OrSetView, PnCounterView, QueueView, TableView,
+    LwwMapView, LwwRegisterView, MvRegisterView, OrSetView, PnCounterView, QueueView, TableView, TextView,
 };
 use rejoin::core::row::{Kind, Object, ReadRows};
 use rejoin::core::value::decode_element;
 use rejoin::{Node, Result, Snapshot, Value};
 use rejoin_forms::Keyed;
 use rejoin_forms::Pair;
+use rejoin_forms::text::Whole;
 use serde::Serialize;
 use serde_json::json;
 
@@ -107,6 +108,7 @@ impl Out<'_, '_> {
                     .map(|(token, value)| json!({ "token": token, "value": value }))
             ),
             Kind::FLAG => json!(FlagView::at(path)?.is_enabled(rows)?),
+            Kind::TEXT => json!(Whole::from(TextView::at(path)?.load(rows)?.spans())),
             Kind::DOCUMENT => {
                 json!(document::value(load(snapshot, path)?.doc(), "")?.as_ref().map(documents::as_json))
             }

@@ -33,6 +33,7 @@ mod sync;
 mod table;
 #[cfg(test)]
 mod tests;
+mod text;
 mod undo;
 
 use std::time::Duration;
@@ -225,6 +226,9 @@ async fn with_data(
         Command::List(command) => sequences::list(node, command, receipt, answer).await,
         Command::Log(command) => sequences::log(node, command, receipt, answer).await,
         Command::Queue(command) => queue::queue(node, command, receipt, answer).await,
+        Command::Text(command) => {
+            text::text(node, (command, request.input.as_deref()), receipt, answer).await
+        }
         Command::Doc(command) => {
             documents::doc(node, command, request.input.as_deref(), receipt, answer).await
         }

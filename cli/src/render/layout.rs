@@ -7,6 +7,7 @@ use super::look::{Look, Tone};
 use super::values::{data, items, lines, member, plain, when};
 use super::{agreement, code, explain, fleet, records, status, table};
 use crate::arguments::table::Table;
+use crate::arguments::text::Text;
 use crate::arguments::{
     Access, Bounded, ClaimAction, Command, Counter, Doc, Fleet, List, Log, Map, Queue, Register, Set,
 };
@@ -24,6 +25,8 @@ pub(crate) enum Render {
     Code,
     /// One field of the value.
     Field(&'static str),
+    /// A text, which a pipe gets without an added line end.
+    Exact,
     /// One line per item, with tabs between its fields.
     Table(&'static [&'static str]),
     /// Some fields of the value, with tabs between them.
@@ -149,6 +152,8 @@ const fn of_object(command: &Command) -> Render {
         Command::Queue(Queue::Ls { .. }) => Render::Table(&["value", "stage", "tries", "trouble", "id"]),
         Command::Queue(Queue::Take { .. }) => Render::Table(&["value", "id"]),
         Command::Queue(_) => Render::Field("id"),
+        Command::Text(Text::Get { .. }) => Render::Exact,
+        Command::Text(_) => Render::Field("length"),
         Command::Doc(Doc::History { .. }) => Render::Table(&["time", "author", "operations", "version"]),
         Command::Doc(Doc::Rm { .. }) => Render::Field("path"),
         Command::Doc(Doc::Compact { .. }) => Render::Field("compacted"),
@@ -196,6 +201,8 @@ impl Render {
                 let ticket = data(&value["ticket"]);
                 code::code(&ticket).map_or_else(|| ticket.clone(), |code| format!("{code}\n{ticket}"))
             }
+            Self::Exact if value["token"].is_string() => format!("\n{}\n", plain(&value["token"])),
+            Self::Exact => look.visible(data(&value["value"])),
             Self::Field(field) => look.visible(data(&value[field])),
             Self::Fields(names) => look.visible(agreement::fields(value, names)),
             Self::Group => look.visible(agreement::group(value)),

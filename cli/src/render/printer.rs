@@ -69,6 +69,9 @@ impl Printer {
         }
         match self.render.text(value, self.look) {
             text if text.is_empty() => Ok(()),
+            text if self.render == Render::Exact && (self.look.width.is_none() || text.ends_with('\n')) => {
+                io::stdout().write_all(text.as_bytes()).and_then(|()| io::stdout().flush())
+            }
             text => io::stdout().write_all(format!("{text}\n").as_bytes()),
         }
     }

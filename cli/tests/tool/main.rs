@@ -11,6 +11,7 @@
 //! | [`intent`] | data changes only when the user intends it to |
 //! | [`import`] | common file formats; round trips of every kind |
 //! | [`table`] | the verbs of tables, their queries, imports and exports |
+//! | [`text`] | the verbs of texts, their input files, and texts in the other commands |
 //! | [`streams`] | long answers in parts; one space of many |
 //! | [`owners`] | lost keys, shrinking backups, purging and merging |
 //! | [`members`] | quotas, revoking as of a time, leaving, names |
@@ -72,3 +73,4 @@ mod streams;
 mod support;
 mod table;
 mod terminal;
+mod text;

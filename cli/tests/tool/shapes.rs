@@ -165,6 +165,19 @@ const SCRIPT: &[(&str, &[&str], Option<&str>)] = &[
     ("table-rm", &["table", "rm", "other/tasks", "t2"], None),
     ("export-table", &["export", "other/tasks"], None),
     ("table-holds", &["table", "holds", "other/tasks", "owner", "other/people"], None),
+    ("text-set", &["text", "set", "other/note"], Some("We build.\n")),
+    ("text-insert", &["text", "insert", "other/note", "3", "will "], None),
+    ("text-replace", &["text", "replace", "other/note", "8..13", "ship"], None),
+    ("text-delete", &["text", "delete", "other/note", "3..8"], None),
+    ("text-mark", &["text", "mark", "other/note", "..7", "bold"], None),
+    ("text-unmark", &["text", "unmark", "other/note", "..3", "bold"], None),
+    ("text-len", &["text", "len", "other/note", "--unit", "utf16"], None),
+    ("text-get", &["text", "get", "other/note"], None),
+    ("text-get-markdown", &["text", "get", "other/note", "--format", "markdown"], None),
+    ("text-get-spans", &["text", "get", "other/note", "1..", "--format", "spans"], None),
+    ("text-to-doc", &["text", "to-doc", "other/note", "other/plan", "body"], None),
+    ("text-from-doc", &["text", "from-doc", "other/copy", "other/plan", "body"], None),
+    ("export-text", &["export", "other/copy"], None),
 ];
 
 /// The fixtures that need a second node. `lost` is checked by the test of a fork.

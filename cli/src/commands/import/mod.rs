@@ -130,7 +130,7 @@ fn count(spool: &mut Spool, last_wins: bool) -> Result<u64, Mistake> {
             Row::Entry(key, _) | Row::Record(key, _) => format!("key {}", json!(key)),
             Row::Logged(..) => "place".into(),
             Row::Job { .. } => "id".into(),
-            Row::Plain(_) | Row::Document(..) => continue,
+            Row::Plain(_) | Row::Text(_) | Row::Document(..) => continue,
         };
         repeats += 1;
         first = first.into_iter().chain([(later, record.place, key)]).min();

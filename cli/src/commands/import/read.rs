@@ -10,6 +10,7 @@ use rejoin::core::value::{ValueError, encode_element};
 use rejoin::{JobId, Stage, Value};
 use rejoin_forms::Keyed;
 use rejoin_forms::Pair;
+use rejoin_forms::text::Whole;
 use serde::Deserialize;
 
 use super::detect::{self, Form, Layout};
@@ -27,7 +28,9 @@ const LIST_ITEMS: u64 = 100_000;
 const POSITION_BYTES: usize = 64;
 /// Room for the stamp of a new record. Each of its fields needs two more bytes.
 const STAMP_BYTES: usize = 32;
-/// Maximum JSON size of a document, or of an object whose value comes before its kind.
+/// The longest name that a text takes for a mark.
+const MARK_NAME_BYTES: usize = 256;
+/// Maximum JSON size of a text or a document, or of an object whose value comes before its kind.
 const WHOLE_BYTES: usize = 32 * 1024 * 1024;
 
 pub(super) struct Reading<'a> {
@@ -181,6 +184,9 @@ impl<'a> Reading<'a> {
         if has_rows(kind) {
             return json.items(|json| self.row(&json.value()?, kind));
         }
+        if kind == Kind::TEXT {
+            return self.text(json);
+        }
         let raw = if kind == Kind::DOCUMENT { json.value_within(WHOLE_BYTES)? } else { json.value()? };
         let value = match (kind, raw.parse()?) {
             (Kind::DOCUMENT, Value::Map(fields)) if fields.keys().all(|name| document::is_name(name)) => {
@@ -205,6 +211,23 @@ impl<'a> Reading<'a> {
             }
         };
         self.push(raw.place, &Row::Plain(value))
+    }
+
+    fn text(&mut self, json: &mut Json<'_>) -> Result<(), Mistake> {
+        if !matches!(json.peek()?, Some(b'"' | b'[')) {
+            let words = "this is not the export of a text; `rejoin text set SPACE/PATH --file FILE` reads a text file";
+            return Err(json.place.mistake(words));
+        }
+        let raw = json.value_within(WHOLE_BYTES)?;
+        for (name, value) in raw.parse::<Whole>()?.into_spans().iter().flat_map(|span| &span.marks) {
+            value.encode().map_err(|error| raw.place.mistake(error))?;
+            if !(1..=MARK_NAME_BYTES).contains(&name.len()) {
+                return Err(raw
+                    .place
+                    .mistake(format!("the name of a mark needs 1 to {MARK_NAME_BYTES} bytes")));
+            }
+        }
+        self.push(raw.place, &Row::Text(raw.text))
     }
 
     fn row(&mut self, raw: &Raw, kind: Kind) -> Result<(), Mistake> {
@@ -283,7 +306,7 @@ impl<'a> Reading<'a> {
             Row::Plain(value) => (self.rows_of_object.to_be_bytes().to_vec(), value),
             Row::Logged(place, value) => (place.to_bytes().to_vec(), value),
             Row::Job { id, value, .. } => (id.clone(), value),
-            Row::Document(..) => (Vec::new(), &Value::Null),
+            Row::Text(_) | Row::Document(..) => (Vec::new(), &Value::Null),
         };
         Object::new(*kind, path)?.row(&key)?;
         let bytes = value.encode()?.len() + if *kind == Kind::LIST { POSITION_BYTES } else { room };

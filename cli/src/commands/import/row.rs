@@ -25,6 +25,8 @@ pub(super) enum Row {
         tries: u32,
         trouble: Option<String>,
     },
+    /// A whole text as JSON, because it may be larger than a value.
+    Text(Vec<u8>),
     /// As JSON, because a document may be larger than a value. With the paths of its texts, if they are known.
     Document(Vec<u8>, Option<BTreeSet<String>>),
 }

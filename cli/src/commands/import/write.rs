@@ -9,6 +9,7 @@ use rejoin::core::crdt::{
 use rejoin::core::engine::WriteError;
 use rejoin::core::row::{DataError, Kind, WriteRows};
 use rejoin::{Commit, JobId, Result, Space, Terms, Value};
+use rejoin_forms::text::Whole;
 use serde_json::json;
 
 use super::document;
@@ -53,6 +54,12 @@ impl<'a> Writer<'a> {
             let changed = document::import(&self.space.document(self.path), json, texts.as_ref());
             return self.space.batch(|_| changed.map(usize::from));
         }
+        if let [Row::Text(json)] = &rows[..] {
+            let whole: Whole = serde_json::from_slice(json).expect("it was parsed before");
+            let commit = self.space.text(self.path).set_spans(&whole.into_spans());
+            let changed = usize::from(commit.is_change());
+            return self.space.batch(|_| commit.detach().map(|()| changed));
+        }
         self.space.batch(|batch| {
             let tx = batch.rows();
             tx.force(self.force);
@@ -90,7 +97,9 @@ impl<'a> Writer<'a> {
                 Ok(QueueView::at(path)?.import(tx, &id, &value, (stage, tries, trouble.as_deref()))?)
             }
             Row::Plain(value) => self.plain(tx, value),
-            Row::Document(..) => unreachable!("a document is the only row of its object"),
+            Row::Text(_) | Row::Document(..) => {
+                unreachable!("a text or a document is the only row of its object")
+            }
         }
     }
 
