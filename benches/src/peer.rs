@@ -158,6 +158,9 @@ pub trait TextReplica: Sized {
     /// The whole state as bytes.
     fn save(&mut self) -> Vec<u8>;
 
-    /// A text with a saved state, ready to be read.
+    /// A text with a saved state, ready to be read, and to be written by a second replica.
     fn load(bytes: &[u8]) -> Self;
+
+    /// Brings two texts to the same state, ready to be read.
+    fn merge(&mut self, other: &mut Self);
 }

@@ -23,11 +23,12 @@ pub const END: usize = 104_852;
 
 const FILE: &[u8] = include_bytes!("../data/automerge-paper.trace");
 
-/// Returns enough substitute characters for any edit. They compress about as well as real text.
+/// Returns the substitute characters for some edits: English words, drawn as often as they occur in the Apache licence.
 pub fn letters(edits: &[Edit]) -> String {
-    let count = edits.iter().map(|edit| edit.insert).sum();
-    let letter = |number: u64| char::from(b"etaoinshrdlu "[usize::try_from(number % 13).expect("small")]);
-    crate::rows::Numbers::stream(9).take(count).map(letter).collect()
+    let words: Vec<&str> = include_str!("../../LICENSE-APACHE").split_ascii_whitespace().collect();
+    let word = |number: u64| words[usize::try_from(number % words.len() as u64).expect("small")];
+    let letters = crate::rows::Numbers::stream(9).flat_map(|number| word(number).chars().chain([' ']));
+    letters.take(edits.iter().map(|edit| edit.insert).sum()).collect()
 }
 
 /// All edits, in their order.

@@ -4,6 +4,7 @@
 
 mod planted;
 mod tables;
+mod texts;
 
 use rejoin_core::crdt::{
     BoundedCounterView, FencedView, FlagView, GCounterView, ListView, LogView, LwwMapView, LwwRegisterView,

@@ -33,6 +33,7 @@ mod sleeping;
 mod tables;
 mod testing;
 mod text_forms;
+mod texts;
 mod traces;
 #[cfg(feature = "document")]
 mod typing;

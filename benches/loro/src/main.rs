@@ -205,6 +205,13 @@ impl TextReplica for Text {
         text.doc.import(bytes).expect(SOUND);
         text
     }
+
+    fn merge(&mut self, other: &mut Self) {
+        let [mine, theirs] = [(&*self, &*other), (&*other, &*self)]
+            .map(|(from, to)| from.doc.export(ExportMode::updates(&to.doc.oplog_vv())).expect(SOUND));
+        self.doc.import(&theirs).expect(SOUND);
+        other.doc.import(&mine).expect(SOUND);
+    }
 }
 
 fn main() -> ExitCode {
@@ -212,6 +219,7 @@ fn main() -> ExitCode {
         "W2" => Some(workload::set::<Replica>(task)),
         "W3" => Some(workload::counter::<Replica>(task)),
         "W9" => Some(workload::text::<Text>(task)),
+        "W9m" => Some(workload::merge_texts::<Text>(task)),
         _ => workload::map::<Replica>(task),
     })
 }

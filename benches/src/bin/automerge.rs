@@ -205,6 +205,11 @@ impl TextReplica for Text {
         let (_, text) = doc.get(ROOT, TEXT).expect(SOUND).expect(SOUND);
         Self { doc, text }
     }
+
+    fn merge(&mut self, other: &mut Self) {
+        self.doc.merge(&mut other.doc).expect(SOUND);
+        other.doc.merge(&mut self.doc).expect(SOUND);
+    }
 }
 
 fn main() -> ExitCode {
@@ -212,6 +217,7 @@ fn main() -> ExitCode {
         "W2" => Some(workload::set::<Replica>(task)),
         "W3" => Some(workload::counter::<Replica>(task)),
         "W9" => Some(workload::text::<Text>(task)),
+        "W9m" => Some(workload::merge_texts::<Text>(task)),
         _ => workload::map::<Replica>(task),
     })
 }

@@ -210,6 +210,14 @@ impl TextReplica for Text {
         text.doc.transact_mut().apply_update(update).expect(SOUND);
         text
     }
+
+    fn merge(&mut self, other: &mut Self) {
+        let [mine, theirs] = [(&*self, &*other), (&*other, &*self)]
+            .map(|(from, to)| from.doc.transact().encode_diff_v1(&to.doc.transact().state_vector()));
+        for (text, update) in [(self, theirs), (other, mine)] {
+            text.doc.transact_mut().apply_update(Update::decode_v1(&update).expect(SOUND)).expect(SOUND);
+        }
+    }
 }
 
 fn main() -> ExitCode {
@@ -217,6 +225,7 @@ fn main() -> ExitCode {
         "W2" => Some(workload::set::<Replica>(task)),
         "W3" => Some(workload::counter::<Replica>(task)),
         "W9" => Some(workload::text::<Text>(task)),
+        "W9m" => Some(workload::merge_texts::<Text>(task)),
         _ => workload::map::<Replica>(task),
     })
 }

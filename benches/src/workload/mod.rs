@@ -13,7 +13,7 @@ mod text;
 pub use counter::counter;
 pub use set::set;
 pub use sync::writers;
-pub use text::write as text;
+pub use text::{merge as merge_texts, write as text};
 
 use crate::measure::Measures;
 use crate::peer::MapReplica;

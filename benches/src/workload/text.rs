@@ -3,13 +3,14 @@
 use crate::measure::{Measures, cpu, heap};
 use crate::peer::{MapReplica, TextReplica};
 use crate::program::Task;
-use crate::rows::{Row, rows};
-use crate::trace::{END, edits, letters};
+use crate::rows::{Numbers, Row, rows};
+use crate::trace::{END, Edit, edits, letters};
 
 /// W9: replays the editing trace with `batch` edits a transaction, then saves and loads the text.
 pub fn write<T: TextReplica>(task: &Task) -> Measures {
     let edits = edits();
-    let parts: Vec<_> = edits.chunks(task.batch).map(|part| (part, letters(part))).collect();
+    let letters = letters(&edits);
+    let parts = transactions(&edits, &letters, task.batch);
     let before = heap();
     let mut text = T::new(1);
     let ((), seconds) = cpu(|| {
@@ -27,6 +28,38 @@ pub fn write<T: TextReplica>(task: &Task) -> Measures {
         .with("saved", saved.len() as f64)
         .with("load ms", loading * 1e3)
         .with("heap", held)
+}
+
+/// W9m: two replicas of a text each type letters apart, 20 at one position. Measures their merge.
+pub fn merge<T: TextReplica>(task: &Task) -> Measures {
+    let mut one = T::new(1);
+    let start = [Edit { at: 0, delete: 0, insert: task.rows }];
+    one.edit(&start, &letters(&start));
+    one.settle();
+    let mut other = T::load(&one.save());
+    for (text, stream) in [(&mut one, 1), (&mut other, 2)] {
+        let starts =
+            Numbers::stream(stream).map(|number| usize::try_from(number % task.rows as u64).expect("small"));
+        let edits = starts.flat_map(|start| (start..start + 20).map(|at| Edit { at, delete: 0, insert: 1 }));
+        let edits: Vec<Edit> = edits.take(task.rows).collect();
+        transactions(&edits, &letters(&edits), task.batch)
+            .iter()
+            .for_each(|(part, letters)| text.edit(part, letters));
+        text.settle();
+    }
+    let ((), seconds) = cpu(|| one.merge(&mut other));
+    assert_eq!([one.length(), other.length()], [3 * task.rows; 2]);
+    Measures::default().with("ms", seconds * 1e3)
+}
+
+/// Groups of `batch` edits, each with the letters that it inserts.
+fn transactions<'a>(edits: &'a [Edit], mut letters: &'a str, batch: usize) -> Vec<(&'a [Edit], &'a str)> {
+    let with_letters = |part: &'a [Edit]| {
+        let own;
+        (own, letters) = letters.split_at(part.iter().map(|edit| edit.insert).sum());
+        (part, own)
+    };
+    edits.chunks(batch).map(with_letters).collect()
 }
 
 /// W6: both sides hold many documents, each a separate replica. Each side changes some, and all documents sync.

@@ -15,7 +15,7 @@ use crate::world::World;
 
 const TEXT: &str = "body";
 
-/// A word, and the transaction that wrote it.
+/// A word of the document or an edit of the [text](crate::texts), and the transaction that wrote it.
 #[derive(Debug)]
 pub struct Word {
     author: usize,
@@ -67,7 +67,12 @@ impl World {
             };
             let is = read(machine).or_else(|error| broken("store", format!("{error}")))?;
             let covers = |word: &&Word| machine.view.vector.seq(word.author) >= word.seq;
-            let mut words = self.words.iter().filter(covers);
+            let words = self.words.iter().filter(covers);
+            if self.oracle.exact {
+                let edits: Vec<&str> = words.clone().map(|word| word.word.as_str()).collect();
+                crate::texts::check(&machine.engine().reader(), &edits)?;
+            }
+            let mut words = words.filter(|word| word.word.starts_with('<'));
             if let Some(lost) = words.find(|word| !is.contains(&word.word)).filter(|_| self.oracle.exact) {
                 return broken("document", format!("{lost:?} is not in {is:?}"));
             }

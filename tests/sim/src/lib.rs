@@ -49,6 +49,7 @@ pub mod seeds;
 mod settle;
 pub mod shrink;
 pub mod simulation;
+mod texts;
 pub mod trace;
 pub mod views;
 pub mod workload;

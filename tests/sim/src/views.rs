@@ -1,4 +1,4 @@
-//! A workload that uses data types: lists, logs, bounded counters, documents, queues, tables, fenced values, and maps with expiring rows.
+//! A workload that uses data types: lists, logs, bounded counters, documents, texts, queues, tables, fenced values, and maps with expiring rows.
 //!
 //! It runs in some of the schedules that have a change feed.
 //!
@@ -30,7 +30,7 @@ use crate::oracle::{Violation, broken};
 use crate::rows::Rows;
 use crate::workload::Done;
 use crate::world::World;
-use crate::{documents, fences, jobs, records};
+use crate::{documents, fences, jobs, records, texts};
 
 /// The objects of this workload.
 struct Views {
@@ -100,8 +100,8 @@ impl World {
             let author = self.oracle.record.enter(dot.replica, number);
             self.wrote_words(author, dot.seq, words);
             let after = Shown::at(&self.machines[number], clocks)?;
-            // Queue operations are not in the undo history, and a row that is put and removed in one transaction is no change.
-            if changed(&rows, &now).iter().any(|(key, _)| key.kind() != Kind::QUEUE) {
+            // Queue operations and these text edits are not in the undo history, and a row that is put and removed in one transaction is no change.
+            if changed(&rows, &now).iter().any(|(key, _)| ![Kind::QUEUE, Kind::TEXT].contains(&key.kind())) {
                 self.maybe_take_back(number, &mut draw, [&before, &after])?;
             }
         }
@@ -304,6 +304,9 @@ fn act(tx: &mut Rows<'_, '_>, others: &[ReplicaId], draw: &mut Draw) -> Result<V
     let mut copy = draw.clone();
     if copy.chance(300) {
         fences::write(tx, &mut copy)?;
+    }
+    if copy.chance(600) {
+        words.extend(texts::write(tx, &mut copy)?);
     }
     Ok(words)
 }

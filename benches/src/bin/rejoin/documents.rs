@@ -1,78 +1,17 @@
-//! Document workloads: one long text, and many documents in one space.
+//! Many documents in one space.
 
 use rejoin_benches::host::Host;
 use rejoin_benches::measure::{Measures, cpu, heap};
-use rejoin_benches::peer::TextReplica;
 use rejoin_benches::program::Task;
 use rejoin_benches::rows::rows;
-use rejoin_benches::trace::Edit;
 use rejoin_core::Value;
 use rejoin_core::crdt::DocumentView;
-use rejoin_core::crdt::document::automerge::ObjType;
-use rejoin_core::crdt::document::automerge::transaction::Transactable;
-use rejoin_core::crdt::document::{Loaded, text, value};
-use rejoin_core::engine::{Push, WriteError};
-use rejoin_core::row::{DataError, ReadRows};
+use rejoin_core::crdt::document::{Loaded, value};
+use rejoin_core::engine::Push;
 
 use crate::replica::to_value;
 
 const READS: &str = "a store in memory can be read";
-const BODY: &str = "body";
-
-/// A text in a document that its writer keeps loaded.
-pub(crate) struct Text {
-    host: Host,
-    loaded: Loaded,
-}
-
-impl Text {
-    fn over(host: Host) -> Self {
-        let mut loaded = Loaded::new(document("note"));
-        loaded.refresh(&host.engine.reader()).expect(READS);
-        Self { host, loaded }
-    }
-}
-
-impl TextReplica for Text {
-    fn new(id: u64) -> Self {
-        Self::over(Host::new(id, Push::Off))
-    }
-
-    fn edit(&mut self, edits: &[Edit], letters: &str) {
-        let loaded = &mut self.loaded;
-        self.host.write(1, |tx| {
-            loaded.edit_at(tx, BODY, ObjType::Text, |tx, text| {
-                let mut rest = letters;
-                edits.iter().try_for_each(|edit| {
-                    let (insert, left) = rest.split_at(edit.insert);
-                    rest = left;
-                    let delete = isize::try_from(edit.delete).expect("a part of a paper");
-                    tx.splice_text(text, edit.at, delete, insert)
-                        .map_err(DataError::from)
-                        .map_err(WriteError::from)
-                })
-            })
-        });
-        let state = self.host.engine.reader().state().expect("an engine numbers its states");
-        self.loaded.written(self.loaded.edits(), state);
-    }
-
-    fn settle(&mut self) {
-        self.host.settle();
-    }
-
-    fn length(&mut self) -> usize {
-        text(self.loaded.doc(), BODY).expect("a path").map_or(0, |text| text.len())
-    }
-
-    fn save(&mut self) -> Vec<u8> {
-        self.host.image()
-    }
-
-    fn load(bytes: &[u8]) -> Self {
-        Self::over(Host::from_image(bytes, 2, Push::Off))
-    }
-}
 
 fn document(path: &str) -> DocumentView {
     DocumentView::at(path).expect("the path is sound")

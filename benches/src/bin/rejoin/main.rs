@@ -4,7 +4,8 @@
 //! |---|---|
 //! | [`replica`] | map, set and counter on an engine |
 //! | [`objects`] | many maps in one space |
-//! | [`documents`] | a text, and many documents in one space |
+//! | [`documents`] | many documents in one space |
+//! | [`text`] | a text |
 //! | [`alone`] | the same types as standalone values, without an engine |
 //! | [`signing`] | the cost of a signature and of a content hash |
 
@@ -13,6 +14,7 @@ mod documents;
 mod objects;
 mod replica;
 mod signing;
+mod text;
 
 use std::process::ExitCode;
 
@@ -40,7 +42,8 @@ fn run(task: &Task) -> Option<Measures> {
         "objects" => Some(objects::sync(task)),
         "signing" => Some(signing::signing()),
         "W6" => Some(documents::many(task)),
-        "W9" => Some(workload::text::<documents::Text>(task)),
+        "W9" => Some(workload::text::<text::Text>(task)),
+        "W9m" => Some(workload::merge_texts::<text::Text>(task)),
         "W2" => Some(workload::set::<SetReplica>(task)),
         "W3" => Some(workload::counter::<CounterReplica>(task)),
         "W2-alone" => Some(workload::set::<SetAlone>(task)),

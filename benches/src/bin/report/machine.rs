@@ -5,7 +5,7 @@ use std::process::Command;
 /// The lock file, for the versions of the measured libraries.
 const LOCK: &str = include_str!("../../../Cargo.lock");
 const LORO: &str = include_str!("../../../loro/Cargo.toml");
-const PEERS: [&str; 5] = ["automerge", "crdts", "iroh-docs", "negentropy", "yrs"];
+const PEERS: [&str; 6] = ["automerge", "crdts", "diamond-types", "iroh-docs", "negentropy", "yrs"];
 const BESIDES: [&str; 2] = ["redb", "libp2p"];
 
 /// Lines of a list in Markdown.

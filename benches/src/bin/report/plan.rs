@@ -349,26 +349,34 @@ fn documents() -> Section {
 }
 
 fn text() -> Section {
-    let case = |label, batch, goal| Case {
+    let contenders = with(&[OURS], &["automerge", "yrs", "loro", "diamond-types"]);
+    let case = |label, batch, ms| Case {
         label,
         setting: Setting { workload: "W9", batch, ..BASE },
-        contenders: with(&[OURS], &["automerge", "yrs", "loro"]),
+        contenders: contenders.clone(),
         metrics: vec![
-            metric("ms", "ms", Less, goal),
-            metric("saved", "saved B", Less, Goal::None),
-            metric("load ms", "load ms", Less, Goal::None),
-            metric("heap", "heap B", Less, Goal::None),
+            metric("ms", "ms", Less, Figure(ms)),
+            metric("saved", "saved B", Less, Figure(110e3)),
+            metric("load ms", "load ms", Less, Figure(5.0)),
+            metric("heap", "heap B", Less, Figure(3e6)),
         ],
+    };
+    let merge = Case {
+        label: "10,000 letters on each side, merge",
+        setting: Setting { workload: "W9m", rows: 10_000, batch: 1, ..BASE },
+        contenders: contenders.clone(),
+        metrics: vec![metric("ms", "ms", Less, Figure(10.0))],
     };
     Section {
         id: "W9",
         title: "Writing a text",
-        about: "Replays the 259,778 edits of a real paper, with substitute characters. rejoin writes them to an Automerge \
-                document and stores each change as a signed, hashed row. It saves a backup image. Loading verifies the image \
-                and loads the document.",
+        about: "Replays the 259,778 edits of a real paper, with drawn English words as its letters. rejoin signs a commit for \
+                each 1,000 edits, and its heap includes the log. It saves a backup image. Loading verifies the image and builds \
+                the text. The other libraries except yrs also keep the history.",
         cases: vec![
-            case("an edit a transaction", 1, Goal::None),
-            case("100 edits a transaction", 100, Times(1.0, "automerge")),
+            case("an edit a transaction", 1, 200.0),
+            case("100 edits a transaction", 100, 50.0),
+            merge,
         ],
     }
 }

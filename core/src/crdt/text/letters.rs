@@ -129,8 +129,8 @@ impl Letters {
     }
 
     /// Adds letters to a rope. Of two letters at a place, the higher id moves on to the next rope.
-    pub(super) fn add(&mut self, mut level: usize, piece: Piece<&str>, mut report: Reporting<'_>) {
-        let mut losers = self.add_to(level, piece, report.as_deref_mut().filter(|_| level == 0));
+    pub(super) fn add(&mut self, mut level: usize, piece: Piece<&str>, report: Reporting<'_>) {
+        let mut losers = self.add_to(level, piece, report.filter(|_| level == 0));
         while !losers.is_empty() {
             level += 1;
             losers = losers.iter().flat_map(|loser| self.add_to(level, loser.borrowed(), None)).collect();

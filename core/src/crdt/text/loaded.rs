@@ -279,6 +279,9 @@ impl LoadedText {
         self.hold_marks(&changed);
         let mut new = Facts::default();
         let held: Vec<Held> = letters.iter().map(|(_, payloads)| Held::read(payloads, &mut new)).collect();
+        self.session.take_if(|session| {
+            session.is_overtaken(&changed, [].into_iter()) || session.is_overtaken(&letters, new.ids())
+        });
         let before = core::mem::take(&mut self.rows);
         let mut after = before.clone();
         for ((key, _), held) in letters.iter().zip(held) {

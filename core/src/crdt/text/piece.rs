@@ -162,20 +162,38 @@ pub(super) fn unchanged(before: &[Piece<&str>], after: &[Piece<&str>]) -> Vec<Ra
     united(same)
 }
 
+/// Lists each id of sorted pieces once. If rows disagree about a letter, the lowest place and letter win, so compaction changes nothing.
+fn once(pieces: Vec<Piece<&str>>) -> Vec<Piece<&str>> {
+    let mut all: Vec<Piece<&str>> = Vec::with_capacity(pieces.len());
+    for mut new in pieces {
+        let first = all.partition_point(|piece| piece.ids().end <= new.id);
+        for mut old in all.split_off(first) {
+            all.push(old.take(narrow(new.id.saturating_sub(old.id)).min(old.count)));
+            let both = old.count.min(new.count);
+            let [mut one, mut other] = [old.take(both), new.take(both)];
+            while one.count > 0 && one != other {
+                let letters = [one.take(1), other.take(1)];
+                all.extend(
+                    letters
+                        .into_iter()
+                        .min_by(|one, other| (one.place.at(), one.text).cmp(&(other.place.at(), other.text))),
+                );
+            }
+            all.extend([one, old]);
+        }
+        all.push(new);
+        all.extract_if(first.., |piece| piece.count == 0).for_each(drop);
+    }
+    all
+}
+
 impl Facts<'_> {
     /// The live letters and the deleted ids, each once and sorted by id.
     pub(super) fn summed(mut self) -> Self {
         self.letters.sort_by_key(|piece| piece.id);
-        // If two rows disagree about a letter, the first piece wins on every replica.
-        let mut end = 0;
-        self.letters.retain_mut(|piece| {
-            let is_new = piece.ids().end > end;
-            if is_new && piece.id < end {
-                piece.take(narrow(end - piece.id));
-            }
-            end = end.max(piece.ids().end);
-            is_new
-        });
+        if !self.letters.is_sorted_by(|one, next| one.ids().end <= next.id) {
+            self.letters = once(self.letters);
+        }
         let deleted = united(self.deleted);
         Self { letters: select(self.letters, &deleted, false), deleted }
     }

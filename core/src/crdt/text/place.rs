@@ -122,19 +122,19 @@ impl Gap<'_> {
         for (bound, way) in [(self.low, 1), (self.high, -1)] {
             let Some(At { run, .. }) = bound else { continue };
             for depth in (shared..run.len()).rev().filter(|depth| run[*depth].owner == owner) {
-                let step = run[depth];
+                let (step, other) = (run[depth], if way > 0 { high } else { low });
+                // Other devices insert between two runs of a group, where the next session could not continue.
+                if depth == shared && other.get(depth).is_some_and(|other| other.joins(step)) {
+                    continue;
+                }
+                let turn = if step.turn + way == 0 { way } else { step.turn + way };
                 let place = if step.session == session {
                     let run = if depth + 1 == run.len() { run.clone() } else { run[..=depth].into() };
                     Place { run, index: if way > 0 { number } else { -(number + count) } }
-                } else {
-                    let turn = step.turn + way;
-                    let turn = if turn == 0 { way } else { turn };
-                    let other = if way > 0 { high } else { low };
-                    let is_in_group = depth == shared && other.get(depth).is_some_and(|it| it.joins(step));
-                    if turn.abs() >= FAR || is_in_group {
-                        continue;
-                    }
+                } else if turn.abs() < FAR {
                     Place { run: joined(&run[..depth], &[Step { turn, session, ..step }]), index: number }
+                } else {
+                    continue;
                 };
                 if self.holds(&place, count) {
                     return Some(place);

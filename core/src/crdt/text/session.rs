@@ -2,10 +2,13 @@
 //!
 //! A session lives only in memory. So a store that is copied or restored never reuses an id, whether the engine notices the copy or not.
 
+use alloc::vec::Vec;
+use core::ops::Range;
+
 use super::piece::{Id, narrow, wide};
 use super::place::{FAR, Gap, Place};
 use crate::id::{ReplicaId, cut, domain, hash};
-use crate::row::{DataError, Object, RowKey, WriteRows};
+use crate::row::{DataError, Object, Payload, RowKey, WriteRows};
 
 /// A longer pause ends a session. A machine that is restored with its memory then begins a new one.
 const PAUSE_MS: u64 = 60 * 60 * 1000;
@@ -74,6 +77,18 @@ impl Session {
     pub(super) const fn ids(&mut self, count: i32) -> Id {
         self.letters += count;
         (self.id as Id) << 32 | wide(self.letters - count) as Id
+    }
+
+    /// Whether a row or some ids show that a copy of this machine has continued the session.
+    pub(super) fn is_overtaken(
+        &self,
+        rows: &[(RowKey, Vec<Payload>)],
+        mut ids: impl Iterator<Item = Range<Id>>,
+    ) -> bool {
+        let is_own = |key: &RowKey| key.element().get(1..9) == Some(&self.id.to_be_bytes());
+        let unused = (self.id as Id) << 32 | wide(self.letters) as Id..(self.id as Id + 1) << 32;
+        rows.iter().any(|(key, payloads)| is_own(key) && !payloads.is_empty())
+            || ids.any(|ids| ids.start < unused.end && unused.start < ids.end)
     }
 
     /// A key that no other session writes.

@@ -1,0 +1,138 @@
+//! Texts through the library: editors, undo, failed and large writes.
+
+use rejoin::{Error, Grant, Result, Space, TextEdit, Unit};
+
+use crate::{alone, equal, folder, node, refused};
+
+fn step(space: &Space, at: usize, delete: usize, insert: &str) -> Result<()> {
+    space.end_undo_step()?;
+    space.text("body").replace(at..at + delete, insert).detach()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_editor_that_lags_types_where_its_user_sees_it() -> Result<()> {
+    let (home, away) = (folder(), folder());
+    let (ada, bo) = (node(&home).await, node(&away).await);
+    let board = ada.create("board").await?;
+    board.text("body").set("😀 world").await?;
+    let copy = bo.join(&board.ticket(Grant::Write).await?).await?;
+    equal(&board, &copy).await;
+    let mut editor = copy.text("body").units(Unit::Utf16).editor()?;
+    let cursor = editor.cursor(3)?.to_string();
+    board.text("body").insert(2, "big ").await?;
+    equal(&board, &copy).await;
+    editor.insert(8, "!").await?;
+    assert_eq!([editor.get()?, copy.text("body").get()?], ["😀 world!", "😀 big world!"]);
+    let changes = editor.next().await.expect("open")?;
+    assert_eq!(changes.edits, [TextEdit { at: 3, delete: 0, insert: "big ".into() }]);
+    board.text("body").mark(2..5, "bold", &true.into()).await?;
+    assert!(editor.next().await.expect("open")?.marks);
+    assert_eq!(editor.spans()?[1].text, "big");
+    assert_eq!(board.text("body").units(Unit::Bytes).position(&cursor.parse()?)?, 9);
+    refused(editor.delete(1..2).await, "inside of a character");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_failed_batch_leaves_no_letter_and_an_editor_is_told() -> Result<()> {
+    let (_node, board) = alone().await?;
+    let (body, editor) = (board.text("body"), board.text("body").editor()?);
+    body.push("kept").await?;
+    editor.catch_up()?;
+    for text in [&body, &*editor] {
+        let failed = board.batch(|batch| {
+            batch.text(text, |text| text.replace(0..2, "lost"));
+            batch.text(&body, |text| text.mark(0..2, "bold", &true.into()));
+            Err::<(), _>(Error::OtherSpace)
+        });
+        assert!(failed.await.is_err());
+        assert_eq!(body.spans()?, [rejoin::TextSpan { text: "kept".into(), ..Default::default() }]);
+    }
+    assert_eq!(editor.get()?, "lostpt");
+    editor.catch_up()?;
+    editor.push("!").await?;
+    assert_eq!([editor.get()?, body.get()?], ["kept!", "kept!"]);
+    board.counter("likes").add(1).await?;
+    refused(board.text("likes").push("x").await, "counter");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_survives_a_restart_and_brings_back_marks_and_cursors() -> Result<()> {
+    let home = folder();
+    let ada = node(&home).await;
+    let board = ada.create("board").await?;
+    board.keep_undo(100).await?;
+    step(&board, 0, 0, "the fox ran")?;
+    board.text("body").mark(4..7, "bold", &true.into()).await?;
+    let (marked, cursor) = (board.text("body").spans()?, board.text("body").cursor(5)?);
+    step(&board, 2, 7, "")?;
+    step(&board, 0, 0, "Oh ")?;
+    ada.close().await?;
+
+    let ada = node(&home).await;
+    let board = ada.space("board")?;
+    let body = board.text("body");
+    board.undo().await?;
+    assert_eq!(body.get()?, "than");
+    board.undo().await?;
+    assert_eq!((body.spans()?, body.position(&cursor)?), (marked, 5));
+    board.undo().await?;
+    assert_eq!(body.spans()?.len(), 1);
+    board.undo().await?;
+    assert_eq!(body.get()?, "");
+    for _ in 0..4 {
+        board.redo().await?;
+    }
+    assert_eq!(body.get()?, "Oh than");
+    ada.close().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undo_leaves_the_letters_of_others_and_restores_a_shared_deletion_once() -> Result<()> {
+    let net = rejoin::testing::network(2).await?;
+    let spaces = net.create("board").await?;
+    let (board, copy) = (spaces[0].clone(), spaces[1].clone());
+    for space in [&board, &copy] {
+        space.keep_undo(10).await?;
+    }
+    board.text("body").push("one two three").await?;
+    equal(&board, &copy).await;
+    copy.text("body").insert(3, " and").await?;
+    equal(&board, &copy).await;
+    // Editors do not see each other's deletion.
+    let editors = [board.text("body").editor()?, copy.text("body").editor()?];
+    for (space, editor) in [&board, &copy].into_iter().zip(&editors) {
+        space.end_undo_step()?;
+        editor.delete(11..17).await?;
+    }
+    equal(&board, &copy).await;
+    let undos = [board.undo(), copy.undo()];
+    for undo in undos {
+        undo.await?;
+    }
+    equal(&board, &copy).await;
+    assert_eq!(board.text("body").get()?, "one and two three");
+    board.undo().await?;
+    assert_eq!(board.text("body").get()?, " and");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_text_larger_than_a_transaction_is_written_changed_and_cleared() -> Result<()> {
+    let (_node, board) = alone().await?;
+    let (body, large) =
+        (board.text("body"), (0..120_000).map(|line| format!("Zeile {line} ü\n")).collect::<String>());
+    body.set(&large).await?;
+    assert!(body.get()? == large);
+    let changed = large.replace("000 ü", "000 ö");
+    body.set(&changed).await?;
+    body.insert(0, &large).await?;
+    assert!(body.get()? == format!("{large}{changed}"));
+    body.clear().await?;
+    let mut bytes = 0;
+    let rows = board.snapshot()?.rows().visit_rows(&mut |_, entries| bytes += entries[0].payload.len());
+    rows.expect("read");
+    assert!(body.is_empty()? && bytes < 1000, "{bytes} bytes are left");
+    Ok(())
+}
