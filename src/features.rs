@@ -12,7 +12,7 @@ impl Space {
     /// Stops syncing this space with devices that lack a feature, until they are updated. No change is lost.
     ///
     /// Without this, such devices store and pass on the feature's data, and cannot show it. The requirement syncs like any
-    /// write. An old hub is cut off too, so update it first: [`Status::outdated`](crate::Status::outdated) lists the devices.
+    /// write. An old hub is cut off too, so update it first: [`Space::outdated`] lists the devices.
     ///
     /// # Errors
     /// Fails for a feature that this version does not know.
@@ -32,6 +32,13 @@ impl Space {
     pub fn required(&self) -> Result<Vec<Feature>> {
         let required = self.read(declared)?.into_iter().filter(|(_, writes)| !writes.is_empty());
         Ok(required.map(|(feature, _)| feature).collect())
+    }
+
+    /// Returns the features of the space that this device lacks, or a peer that it has met since the space was opened.
+    pub fn outdated(&self) -> Vec<Outdated> {
+        let mut outdated = self.replica().outdated();
+        self.name_outdated(&mut outdated);
+        outdated
     }
 
     /// Adds the current names of members.

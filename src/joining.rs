@@ -56,7 +56,7 @@ impl Space {
 
     /// The required feature that this device lacks, in words.
     fn why_outdated(&self) -> Result<Option<String>> {
-        let own = self.summary()?.outdated.into_iter().find(|it| it.peer.is_none() && it.is_required);
+        let own = self.outdated().into_iter().find(|it| it.peer.is_none() && it.is_required);
         Ok(own.map(|it| format!("this device needs an update of rejoin, for the feature `{}`", it.feature)))
     }
 

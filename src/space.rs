@@ -227,16 +227,12 @@ impl Space {
 
     /// Returns the part of the [`Status`] that is cheap enough to show all the time.
     pub fn summary(&self) -> Result<Summary> {
-        let mut summary = self.0.replica.summary()?;
-        self.name_outdated(&mut summary.outdated);
-        Ok(summary)
+        Ok(self.0.replica.summary()?)
     }
 
     /// Returns the root, the counters and the peers of the space.
     pub fn status(&self) -> Result<Status> {
-        let mut status = self.0.replica.status()?;
-        self.name_outdated(&mut status.outdated);
-        Ok(status)
+        Ok(self.0.replica.status()?)
     }
 
     /// Returns how many rows the open streams have sent and received. Use it to show the progress of a sync.

@@ -23,7 +23,7 @@ pub(crate) const EDITION: u8 = 2;
 static KNOWN: [(Feature, &str, Option<Kind>, u8); 3] = [
     (Feature::Table, "table", Some(Kind::TABLE), 2),
     (Feature::Fenced, "fenced", Some(Kind::FENCED), 2),
-    (Feature::Text, "text", Some(Kind(16)), 2),
+    (Feature::Text, "text", Some(Kind::TEXT), 2),
 ];
 
 /// The kinds that are features. Every release knows the lower ones, and the higher ones belong to apps.

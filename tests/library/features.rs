@@ -69,7 +69,7 @@ impl Device {
 type Notice = (Option<PeerId>, String, bool);
 
 fn notices(space: &Space) -> Vec<Notice> {
-    let outdated = space.status().expect("read").outdated.into_iter();
+    let outdated = space.outdated().into_iter();
     outdated.map(|it| (it.peer, it.feature.to_string(), it.is_required)).collect()
 }
 
@@ -189,7 +189,7 @@ async fn a_requirement_cuts_a_released_device_off_until_its_update() -> Result<(
         assert!(presence(&behind) < Some(2) && presence(&board) < Some(3), "no gossip crosses");
         if is_closed {
             board.rename_member(&old.node.device(), "Cy").await?;
-            let outdated = board.summary()?.outdated.remove(0);
+            let outdated = board.outdated().remove(0);
             assert_eq!((outdated.name.as_deref(), outdated.device), (Some("Cy"), Some(old.node.device())));
         }
 

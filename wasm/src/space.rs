@@ -220,8 +220,9 @@ impl Space {
         set(&object, "isLeft", &self.0.is_isolated().map_err(thrown)?.into());
         set(&object, "replicas", &number(status.replicas as u64));
         set(&object, "peers", &peers.collect::<Array>().into());
-        if !status.outdated.is_empty() {
-            set(&object, "outdated", &outdated(&status.outdated, self.0.name()));
+        let lacking = self.0.outdated();
+        if !lacking.is_empty() {
+            set(&object, "outdated", &outdated(&lacking, self.0.name()));
         }
         Ok(object.into())
     }

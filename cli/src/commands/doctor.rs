@@ -50,7 +50,7 @@ pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
                 &format!("`rejoin lost {name}` lists them, and --forget clears the list"),
             )
         }));
-        let outdated = space.summary().map(|summary| summary.outdated).unwrap_or_default();
+        let outdated = space.outdated();
         for outdated in outdated.iter().filter(|outdated| outdated.is_required) {
             checks.push(Check::wrong(
                 "versions",

@@ -49,7 +49,7 @@ pub(crate) fn describe_outdated(space: &str, outdated: &Outdated) -> Value {
 /// Warns of each device that lacks a feature of the space.
 pub(super) fn note_outdated(space: &Space, answer: &mut Answer<'_>) {
     // The command itself reports a store that has failed.
-    for outdated in space.summary().map(|summary| summary.outdated).unwrap_or_default() {
+    for outdated in space.outdated() {
         answer.note(outdated.describe(space.name()));
     }
 }

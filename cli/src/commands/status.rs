@@ -151,7 +151,8 @@ pub(super) fn peers(node: &Node, answer: &mut Answer<'_>) {
     for space in awake(node) {
         // A space with a failed store has no peers. `status` reports the failure.
         let Ok(status) = space.status() else { continue };
-        for mut described in status.peers.iter().map(|it| peer(node, &space, it, &status.outdated)) {
+        let outdated = space.outdated();
+        for mut described in status.peers.iter().map(|it| peer(node, &space, it, &outdated)) {
             described["space"] = space.name().into();
             all.push(described);
         }

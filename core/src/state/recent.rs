@@ -10,7 +10,10 @@ const CAPACITY: usize = 4 * crate::limits::DELTA_PUTS;
 /// A bounded log of changed rows. It includes changes that are not durable yet, and rows that have expired.
 #[derive(Debug, Default)]
 pub struct RecentRows {
-    keys: VecDeque<RowKey>,
+    /// Each key with the position after its last change. Typing changes one row many times, which takes one item.
+    keys: VecDeque<(u64, RowKey)>,
+    /// The position from which on the changes are known.
+    start: u64,
     end: u64,
     /// Pages always keep keys. Other programs only count changes until this is set.
     is_enabled: bool,
@@ -19,7 +22,7 @@ pub struct RecentRows {
 /// A snapshot never changes, so it does not pay for a copy of the keys.
 impl Clone for RecentRows {
     fn clone(&self) -> Self {
-        Self { end: self.end, ..Self::default() }
+        Self { start: self.end, end: self.end, ..Self::default() }
     }
 }
 
@@ -36,24 +39,31 @@ impl RecentRows {
 
     /// The rows that changed from a position on. `None` if the log does not reach back: any row may have changed.
     pub fn since(&self, position: u64) -> Option<impl Iterator<Item = &RowKey>> {
-        let count = usize::try_from(self.end.checked_sub(position)?).ok()?;
-        Some(self.keys.range(self.keys.len().checked_sub(count)?..))
+        // Readers mostly ask for the newest few.
+        let count = self.keys.iter().rev().take_while(|(end, _)| *end > position).count();
+        let keys = self.keys.range(self.keys.len() - count..).map(|(_, key)| key);
+        (self.start..=self.end).contains(&position).then_some(keys)
     }
 
     #[inline]
     pub(crate) fn push(&mut self, key: &RowKey) {
         self.end += 1;
-        if self.is_enabled || cfg!(target_family = "wasm") {
+        if !self.is_enabled && !cfg!(target_family = "wasm") {
+            self.start = self.end;
+        } else if let Some((end, _)) = self.keys.back_mut().filter(|(_, last)| last == key) {
+            *end = self.end;
+        } else {
             if self.keys.len() == CAPACITY {
-                self.keys.pop_front();
+                self.start = self.keys.pop_front().map_or(0, |(end, _)| end);
             }
-            self.keys.push_back(key.clone());
+            self.keys.push_back((self.end, key.clone()));
         }
     }
 
     /// Records that any row may have changed.
     pub(crate) fn reset(&mut self) {
         self.end += 1;
+        self.start = self.end;
         self.keys.clear();
     }
 }
@@ -73,6 +83,8 @@ mod tests {
         assert!(recent.since(1).unwrap().cloned().eq((1..=CAPACITY).map(row)));
         let end = recent.end();
         assert_eq!(recent.since(end).unwrap().count(), 0);
+        (0..=CAPACITY).for_each(|_| recent.push(&row(0)));
+        assert!([end, end + 7].iter().all(|position| recent.since(*position).unwrap().eq([&row(0)])));
         recent.reset();
         assert!(recent.since(end).is_none());
     }

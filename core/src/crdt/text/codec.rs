@@ -53,6 +53,8 @@ fn split(id: Id) -> (u64, i32) {
 pub(super) struct Encoder {
     text: String,
     operations: Vec<u8>,
+    /// A buffer for the payload.
+    whole: Vec<u8>,
     cursor: Cursor,
     run: Option<Run>,
     /// The kind and count of the last operation, and where it begins.
@@ -99,11 +101,11 @@ impl Encoder {
     }
 
     #[inline]
-    pub(super) fn payload(&self) -> Payload {
-        let [low, high, ..] = self.text.len().to_le_bytes();
-        let length = if self.text.len() < 128 { &[low][..] } else { &[low | 128, high << 1 | low >> 7] };
-        assert!(self.text.len() < 1 << 14, "rows are cut far below this length");
-        Payload::join(&[length, self.text.as_bytes(), &self.operations]).expect("a row is short")
+    pub(super) fn payload(&mut self) -> Payload {
+        self.whole.clear();
+        number::push_sized(&mut self.whole, self.text.as_bytes());
+        self.whole.extend_from_slice(&self.operations);
+        Payload::from_slice(&self.whole).expect("a row is short")
     }
 
     #[inline]

@@ -367,6 +367,7 @@ impl Rope {
         let (spans, text) = (leaf.spans.split_off(index), leaf.text.split_off(byte));
         let size = Size::of(&text);
         leaf.size = leaf.size - size;
+        leaf.text.shrink_to(LEAF_BYTES / 2);
         self.leaves.insert(number + 1, Leaf { spans, text, size });
     }
 }

@@ -295,7 +295,8 @@ impl LoadedText {
             self.put_note(rows, payload)?;
             self.hold_note();
         }
-        self.put_note(rows, self.note.writer.open.payload())
+        let payload = self.note.writer.open.payload();
+        self.put_note(rows, payload)
     }
 
     #[inline]

@@ -84,8 +84,6 @@ pub struct Status {
     pub bytes_out: u64,
     /// The peers seen since the space was opened, connected or not.
     pub peers: Vec<PeerStatus>,
-    /// The features of the space that this device or one of those peers lacks.
-    pub outdated: Vec<Outdated>,
 }
 
 /// The part of the [`Status`] that is cheap enough to show all the time.
@@ -97,8 +95,6 @@ pub struct Summary {
     pub unsynced: u64,
     /// The peers met since the space was opened, connected or not, without removed members.
     pub peers: Vec<PeerStatus>,
-    /// The features of the space that this device or one of those peers lacks.
-    pub outdated: Vec<Outdated>,
 }
 
 impl State {
@@ -128,13 +124,12 @@ impl State {
             replicas: known.len(),
             unsynced: self.engine.as_ref().map_or(0, beyond),
             peers: self.peer_status(shared, root.as_ref()),
-            outdated: self.outdated(),
         })
     }
 
     pub(super) fn status(&mut self, shared: &Shared) -> Result<Status, StoreError> {
         let root = self.root()?;
-        let Summary { replicas, unsynced, peers, outdated } = self.summary(shared)?;
+        let Summary { replicas, unsynced, peers } = self.summary(shared)?;
         let (elsewhere, gossip_in) = (self.waiting.elsewhere(), self.gossip_in);
         let engine = self.engine.as_mut().expect("it was there just now");
         let unsynced_since = engine.own_beyond_since(&elsewhere)?;
@@ -157,7 +152,6 @@ impl State {
             bytes_in,
             bytes_out,
             peers,
-            outdated,
         })
     }
 
@@ -202,6 +196,11 @@ impl State {
 }
 
 impl Replica {
+    /// The features of the space that this device lacks, or a peer that it has met since the space was opened.
+    pub fn outdated(&self) -> Vec<Outdated> {
+        self.shared.state().outdated()
+    }
+
     /// Syncs with a connected peer on a new stream, until both have the same root.
     ///
     /// A call during a running sync waits for the next one. It fails if no row is transferred and no commit runs for
