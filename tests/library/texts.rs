@@ -71,7 +71,7 @@ async fn undo_survives_a_restart_and_brings_back_marks_and_cursors() -> Result<(
     ada.close().await?;
 
     let ada = node(&home).await;
-    let board = ada.space("board")?;
+    let board = ada.space_named("board")?;
     let body = board.text("body");
     board.undo().await?;
     assert_eq!(body.get()?, "than");

@@ -18,7 +18,7 @@ fn view() -> TextView {
 }
 
 /// Makes one edit. Returns the word that it typed, or a minus sign and the word that it deleted.
-pub fn write<W: WriteRows<Error = WriteError>>(
+pub(crate) fn write<W: WriteRows<Error = WriteError>>(
     tx: &mut W,
     draw: &mut Draw,
 ) -> Result<Option<String>, WriteError> {
@@ -48,7 +48,7 @@ pub fn write<W: WriteRows<Error = WriteError>>(
 }
 
 /// Checks a text against what [`write`] returned in the transactions that a machine has.
-pub fn check(rows: &impl ReadRows<Error = ReadError>, edits: &[&str]) -> Result<(), Violation> {
+pub(crate) fn check(rows: &impl ReadRows<Error = ReadError>, edits: &[&str]) -> Result<(), Violation> {
     let text = view().load(rows).or_else(|error| broken("store", format!("{error}")))?;
     let shown = text.to_string();
     for word in edits.iter().filter(|edit| edit.starts_with('[')) {
