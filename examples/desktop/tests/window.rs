@@ -97,7 +97,7 @@ fn an_older_board_is_converted_only_after_a_warning() {
     for (answer, expected) in [("Keep it as it is", Layout::List), ("Convert for all devices", Layout::Table)]
     {
         ada.click("Convert this board…").expect("a button");
-        ada.read("Older versions of this app will no longer see").expect("warned");
+        ada.read("Older versions of this app will no longer sync").expect("warned");
         assert_eq!(ada.nameless(), Vec::<String>::new());
         ada.click(answer).expect("a button");
         ada.gone(answer).expect("closed");
@@ -154,8 +154,8 @@ fn offline_changes_sync_after_reconnecting() {
     ada.click("Offline").expect("a switch");
     bo.read("No other device is connected").expect("parted");
     add(&mut ada, "To do", "Written in a tunnel");
-    // Bo has no disk, so the two changes that created the board count too.
-    ada.read("Offline: 3 changes wait").expect("told");
+    // Bo has no disk, so the three changes that created the board count too.
+    ada.read("Offline: 4 changes wait").expect("told");
     add(&mut bo, "To do", "Written at home");
     assert_eq!(column(&mut bo, "To do"), ["Written at home"]);
     ada.click("Offline").expect("a switch");

@@ -1,8 +1,6 @@
 //! Random edits of the board, which simulate several users.
 
 use fastrand::Rng;
-use rejoin::automerge::transaction::Transactable;
-use rejoin::automerge::{ROOT, ReadDoc};
 use rejoin::core::row::DataError;
 use rejoin::{Error, Result, Space};
 
@@ -85,18 +83,11 @@ impl Editor {
     }
 
     fn note(&mut self, space: &Space) -> Result<()> {
-        let (note, word) = (space.document("note"), self.one(&WORDS));
-        if note.text("text")?.is_none() {
-            note.splice("text", 0, 0, "").detach()?;
-        }
+        let word = self.one(&WORDS);
         // Read the length inside the edit, because it may change before the edit runs.
-        let edit = note.edit(|tx| {
-            let Some((_, text)) = tx.get(ROOT, "text")? else { return Ok(()) };
-            match tx.length(&text) {
-                length if length > NOTE => tx.update_text(&text, word)?,
-                length => tx.splice_text(&text, length, 0, word)?,
-            }
-            Ok(())
+        let edit = space.text(crate::model::NOTE).edit(|text| match text.len() {
+            length if length > NOTE => text.set(word),
+            length => text.replace(length..length, word),
         });
         edit.detach()
     }

@@ -91,6 +91,11 @@ pub enum Layout {
     Table,
 }
 
+/// The path of the note of a new or converted board.
+pub const NOTE: &str = "note-text";
+/// The path of the register that holds `"text"` on such a board. A text that was never written cannot show that.
+const NOTE_LAYOUT: &str = "note-layout";
+
 /// The content of a board, except its note.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Content {
@@ -102,12 +107,14 @@ pub struct Content {
     pub likes: i64,
     /// Where edits of cards are written.
     pub layout: Layout,
+    /// Whether the note is in a document, and is not empty.
+    pub has_old_note: bool,
 }
 
 impl Content {
     /// Whether to offer [`Model::convert`]. A board without cards may be a table that has not arrived yet.
     pub fn is_convertible(&self) -> bool {
-        self.layout == Layout::List && !self.cards.is_empty()
+        self.has_old_note || (self.layout == Layout::List && !self.cards.is_empty())
     }
 
     /// The cards of a column.
@@ -173,17 +180,33 @@ impl Model {
         Ok(space)
     }
 
-    /// Changes the board to the table layout, on all devices. Older versions then miss new cards, renames and moves.
+    /// Changes the board to the table layout and its note to a text, on all devices. Older versions then no longer sync it.
     ///
     /// It clears this device's undo history: undoing it would hide the cards that other devices have added since.
     pub async fn convert(&self) -> Result<()> {
         let (limit, ..) = self.space.undo_depth()?;
         if limit == 0 {
-            return self.move_to_table().await;
+            return self.move_all().await;
         }
         self.space.keep_undo(0).await?;
-        let outcome = self.move_to_table().await;
+        let outcome = self.move_all().await;
         outcome.and(self.space.keep_undo(limit).await)
+    }
+
+    async fn move_all(&self) -> Result<()> {
+        self.move_to_table().await?;
+        if self.has_text_note()? {
+            return Ok(());
+        }
+        if let Some(old) = self.space.document("note").text("text")? {
+            self.space.text(NOTE).set(&old).detach()?;
+        }
+        self.space.register::<Value>(NOTE_LAYOUT).put("text".into()).await
+    }
+
+    /// Whether the note is the text at [`NOTE`]. Otherwise it is in a document.
+    pub fn has_text_note(&self) -> Result<bool> {
+        Ok(self.space.register::<Value>(NOTE_LAYOUT).get()? == Some("text".into()))
     }
 
     async fn move_to_table(&self) -> Result<()> {
@@ -203,6 +226,10 @@ impl Model {
 
     /// Reads the whole board.
     pub fn read(&self) -> Result<Content> {
+        let has_letters = || {
+            self.space.document("note").text("text").is_ok_and(|old| old.is_some_and(|old| !old.is_empty()))
+        };
+        let has_old_note = !self.has_text_note()? && has_letters();
         self.space.read(|rows| {
             let mut tags = Vec::new();
             self.tags.visit(rows, &Keys::All, |tag| {
@@ -214,7 +241,7 @@ impl Model {
                 Layout::List => self.list.read(rows)?.into_iter().map(|listed| listed.card).collect(),
                 Layout::Table => self.table.read(rows)?.into_iter().map(|ranked| ranked.card).collect(),
             };
-            Ok(Content { cards, tags, likes: self.likes.value(rows)?, layout })
+            Ok(Content { has_old_note, cards, tags, likes: self.likes.value(rows)?, layout })
         })
     }
 
@@ -285,7 +312,7 @@ impl Model {
         self.write(self.tags.object(), |tx| self.tags.remove(tx, tag))
     }
 
-    /// Undoes this device's last change; `None` if there is none. The note has its own undo.
+    /// Undoes this device's last change; `None` if there is none. A note in a document has its own undo.
     pub fn undo(&self) -> Commit<Option<Undone>> {
         turn(|| self.space.undo())
     }
@@ -300,7 +327,7 @@ fn fields<const N: usize>(fields: [(&str, Value); N]) -> Fields {
     fields.map(|(name, value)| (name.to_owned(), value)).into()
 }
 
-/// Skips the edits of the note: they are in the undo history, but the space cannot undo them.
+/// Skips the edits of a note in a document: they are in the undo history, but the space cannot undo them.
 fn turn(step: impl Fn() -> Commit<Option<Undone>>) -> Commit<Option<Undone>> {
     loop {
         let commit = step();

@@ -1,8 +1,11 @@
 //! Tests the conversion of a board, and boards that release 0.1.0 shares with this version.
 
+use std::time::Duration;
+
 use rejoin::core::crdt::ItemId;
 use rejoin::{List, Map, Space};
 use rejoin_desktop::model::{Column, Layout, Model};
+use rejoin_desktop::note::Note;
 use serde_json::{Value, json};
 
 use crate::{add, board, columns, meet, put};
@@ -199,5 +202,29 @@ async fn undo_stops_at_the_conversion_and_goes_on_for_other_devices() {
 
     while bo.undo().await.expect("undone").is_some() {}
     assert_eq!(meet(&net, &spaces).await, ["milk, bread", "", ""]);
+    net.close().await.expect("closed");
+}
+
+#[tokio::test]
+async fn a_note_stays_in_its_document_until_a_conversion_and_then_appears_once() {
+    let (net, spaces, [ada, bo]) = board(Layout::List).await;
+    let mut note = Note::new(&spaces[0]);
+    let show = |note: &mut Note| note.refresh(true, &mut []).map(|_| note.text().to_owned()).expect("read");
+    note.splice(0, 0, "Bring rope", Duration::ZERO);
+    show(&mut note);
+    meet(&net, &spaces).await;
+    assert_eq!(spaces[1].document("note").text("text").expect("read").as_deref(), Some("Bring rope"));
+    assert!(bo.read().expect("read").is_convertible());
+
+    net.isolate(1);
+    ada.convert().await.expect("converted");
+    bo.convert().await.expect("converted");
+    meet(&net, &spaces).await;
+    assert_eq!(show(&mut note), "Bring rope");
+    assert!(!bo.read().expect("read").is_convertible());
+
+    note.splice(0, 10, "", Duration::ZERO);
+    meet(&net, &spaces).await;
+    assert_eq!(show(&mut Note::new(&spaces[1])), "", "an emptied note does not fall back to the document");
     net.close().await.expect("closed");
 }

@@ -185,7 +185,9 @@ struct Writer {
 impl Writer {
     fn new(space: &Space, first: char) -> Self {
         let first = u32::from(first);
-        Self { note: Note::new(space), letters: first..first + 500, caret: 0 }
+        let mut note = Note::new(space);
+        let _ = note.refresh(false, &mut []).expect("read");
+        Self { note, letters: first..first + 500, caret: 0 }
     }
 
     fn write(&mut self, draw: &mut Draw, now: Duration) {
@@ -228,6 +230,12 @@ async fn concurrent_typing_keeps_all_letters_and_carets() {
     let net = network(2).await.expect("a network");
     for seed in 0..12 {
         let boards = net.create(&format!("board-{seed}")).await.expect("a space");
+        // Half of the boards keep their note in a text.
+        if seed % 2 == 1 {
+            Model::new(&boards[0]).convert().await.expect("converted");
+            boards[0].keep_undo(100).await.expect("kept");
+            net.settle(&boards).await.expect("equal");
+        }
         let mut draw = Draw(seed);
         // Letters of three and of two bytes.
         let mut writers = [Writer::new(&boards[0], '\u{4e00}'), Writer::new(&boards[1], '\u{400}')];
@@ -249,7 +257,7 @@ async fn concurrent_typing_keeps_all_letters_and_carets() {
         // Undo removes everything that the first user wrote, and nothing of the second.
         let is_first = |letter: &char| *letter >= '\u{4e00}';
         let others: String = one.note.text().chars().filter(|letter| !is_first(letter)).collect();
-        while writers[0].note.undo().expect("written").is_some() {}
+        (0..60).for_each(|_| _ = writers[0].note.undo().expect("written"));
         let left: String = writers[0].note.text().chars().filter(|letter| !is_first(letter)).collect();
         assert!(!writers[0].note.text().chars().any(|letter| is_first(&letter)), "seed {seed}");
         assert!(others.chars().all(|letter| left.contains(letter)), "seed {seed}: {others} {left}");

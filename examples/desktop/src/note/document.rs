@@ -1,11 +1,9 @@
-//! The local view of the note: a text that peers edit while the user types.
+//! The note of an older board, in a document.
 //!
 //! Input shows at once, and is written shortly afterwards as one change, because each change of a document is a transaction
 //! and stays in its history. By then the text may have changed. So positions are tied to characters, and Automerge's
 //! cursors give the current position of each character. That carries pending input, carets and undo steps across remote
 //! edits.
-//!
-//! Positions count characters, as `str::chars` does, here and in the document.
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
@@ -15,6 +13,8 @@ use rejoin::automerge::transaction::{Transactable, Transaction};
 use rejoin::automerge::{AutomergeError, ChangeHash, Cursor, ObjId, ROOT, ReadDoc};
 use rejoin::core::crdt::document::{find_text, text};
 use rejoin::{Commit, Document, Result, Space};
+
+use super::{byte, length, replace_in};
 
 /// The path of the text in its document.
 const TEXT: &str = "text";
@@ -82,8 +82,8 @@ fn take_last(steps: &mut Vec<Written>) -> Vec<Written> {
     steps.split_off(apart.map_or(0, |at| at + 1))
 }
 
-/// The note with its pending input and undo history. All times must count from the same start.
-pub struct Note {
+/// The note with its pending input and undo history.
+pub(super) struct DocumentNote {
     document: Document,
     text: String,
     /// The version that is displayed, without the pending input.
@@ -96,9 +96,8 @@ pub struct Note {
     letters: OnceCell<Letters>,
 }
 
-impl Note {
-    /// The note of a board; empty until the first [`Note::refresh`].
-    pub fn new(space: &Space) -> Self {
+impl DocumentNote {
+    pub(super) fn new(space: &Space) -> Self {
         Self {
             document: space.document("note"),
             text: String::new(),
@@ -111,29 +110,24 @@ impl Note {
         }
     }
 
-    /// The displayed text.
-    pub fn text(&self) -> &str {
+    pub(super) fn text(&self) -> &str {
         &self.text
     }
 
-    /// Replaces characters in the displayed text.
-    pub fn splice(&mut self, at: usize, delete: usize, insert: &str, now: Duration) {
+    pub(super) fn splice(&mut self, at: usize, delete: usize, insert: &str, now: Duration) {
         let (typed, _) = self.typed.get_or_insert_with(|| (Step { at, ..Step::default() }, now));
         typed.extend(&self.text, at, delete, insert);
-        let (from, to) = (byte(&self.text, at), byte(&self.text, at + delete));
-        self.text.replace_range(from..to, insert);
+        replace_in(&mut self.text, at, delete, insert);
         self.undone.clear();
     }
 
     /// Returns when pending input must be written: after a short delay, or at once if the caret has moved away.
-    pub fn due(&self, caret: usize) -> Option<Duration> {
+    pub(super) fn due(&self, caret: usize) -> Option<Duration> {
         let (typed, since) = self.typed.as_ref()?;
         Some(if caret == typed.end() { *since + MOMENT } else { *since })
     }
 
-    /// Shows remote edits. Writes pending input if there are remote edits or `is_due` is set. Each of `places` follows the
-    /// character before it.
-    pub fn refresh(&mut self, is_due: bool, places: &mut [usize]) -> Result<Option<Commit<()>>> {
+    pub(super) fn refresh(&mut self, is_due: bool, places: &mut [usize]) -> Result<Option<Commit<()>>> {
         let doc = self.document.load()?;
         let is_news = doc.get_heads() != self.version;
         let Some((step, when)) = self.typed.take_if(|_| is_due || is_news) else {
@@ -173,8 +167,7 @@ impl Note {
         Ok(Some(commit))
     }
 
-    /// Returns a cursor for other devices: the position before a character, or the end.
-    pub fn cursor(&self, place: usize) -> Result<String> {
+    pub(super) fn cursor(&self, place: usize) -> Result<String> {
         let doc = self.document.load()?;
         let place = match &self.typed {
             Some((step, _)) if place > step.at => {
@@ -189,8 +182,7 @@ impl Note {
         Ok(cursor.unwrap_or(Cursor::End).to_string())
     }
 
-    /// Resolves another device's cursor to a position; `None` if it is unknown here.
-    pub fn place(&self, cursor: &str) -> Option<usize> {
+    pub(super) fn place(&self, cursor: &str) -> Option<usize> {
         if cursor == Cursor::End.to_string() {
             return Some(length(&self.text));
         }
@@ -214,8 +206,7 @@ impl Note {
         })
     }
 
-    /// Undoes the last local edit, and returns the new caret position. `None` if there is nothing to undo.
-    pub fn undo(&mut self) -> Result<Option<usize>> {
+    pub(super) fn undo(&mut self) -> Result<Option<usize>> {
         drop(self.refresh(true, &mut [])?);
         let steps = take_last(&mut self.done);
         let (turned, caret) = self.turn(steps)?;
@@ -223,8 +214,7 @@ impl Note {
         Ok(caret)
     }
 
-    /// Redoes the last undone edit, and returns the new caret position.
-    pub fn redo(&mut self) -> Result<Option<usize>> {
+    pub(super) fn redo(&mut self) -> Result<Option<usize>> {
         drop(self.refresh(true, &mut [])?);
         let steps = take_last(&mut self.undone);
         let (turned, caret) = self.turn(steps)?;
@@ -347,15 +337,6 @@ fn replace(
         came.map(|(letter, at)| Ok(Letter { letter, name: tx.get_cursor(text, at, None)?.to_string() }));
     let come = came.collect::<Result<_, AutomergeError>>()?;
     Ok((at, Written { left, gone: there.into_iter().map(|(_, letter)| letter).collect(), come, when }))
-}
-
-fn length(text: &str) -> usize {
-    text.chars().count()
-}
-
-/// The byte offset of a character, or the end of the text.
-fn byte(text: &str, at: usize) -> usize {
-    text.char_indices().nth(at).map_or(text.len(), |(byte, _)| byte)
 }
 
 fn part(text: &str, from: usize, to: usize) -> &str {
