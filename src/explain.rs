@@ -53,7 +53,8 @@ pub struct Explained {
 pub struct Why {
     /// The map key, the set element, or the id of an item, job or log line. `None` for single-row objects.
     pub key: Option<Value>,
-    /// The role of a metadata row: `place`, `state`, `reset` or `once`. `None` for a data row.
+    /// The role of a metadata row: `place`, `state`, `reset` or `once`. Each row of a text is a `part`.
+    /// `None` for another data row.
     pub part: Option<&'static str>,
     /// The current entries. The first one wins, and the others are concurrent with it. Empty if the row was removed.
     pub live: Vec<Wrote>,
@@ -233,6 +234,7 @@ fn part(row: &RowKey) -> Option<&'static str> {
     let element = row.element();
     match row.kind() {
         Kind::LIST if element.last() == Some(&0) => Some("place"),
+        Kind::TEXT => Some("part"),
         Kind::QUEUE if JobId::of(row).is_some_and(|(_, is_state)| is_state) => Some("state"),
         Kind::PN_COUNTER if element.len() == size_of::<ReplicaId>() + 1 => Some("reset"),
         Kind::PN_COUNTER if element.len() > size_of::<ReplicaId>() + 1 => Some("once"),
@@ -267,7 +269,7 @@ const fn rule(kind: Kind) -> &'static str {
         Kind::LOG => "each line stays until it is trimmed; lines are in the order of their times",
         Kind::QUEUE => "a job is there until any device has done it",
         Kind::TEXT => {
-            "each character stays until a device that had seen it deletes it; a row is a piece of the text or a mark"
+            "each character stays until a device that had seen it deletes it; `text get` prints the text"
         }
         Kind::DOCUMENT => {
             "the changes of all devices are merged by the rules of Automerge; `doc history` lists them"

@@ -226,9 +226,7 @@ async fn with_data(
         Command::List(command) => sequences::list(node, command, receipt, answer).await,
         Command::Log(command) => sequences::log(node, command, receipt, answer).await,
         Command::Queue(command) => queue::queue(node, command, receipt, answer).await,
-        Command::Text(command) => {
-            text::text(node, (command, request.input.as_deref()), receipt, answer).await
-        }
+        Command::Text(command) => text::text(node, (command, request), receipt, answer).await,
         Command::Doc(command) => {
             documents::doc(node, command, request.input.as_deref(), receipt, answer).await
         }

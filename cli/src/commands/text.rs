@@ -13,10 +13,11 @@ use crate::answer::Answer;
 use crate::arguments::Receipt;
 use crate::arguments::text::{Conversion, Counted, Format, Positions, Text};
 use crate::failure::Failure;
+use crate::request::Request;
 
 pub(super) async fn text(
     node: &Node,
-    (command, read): (&Text, Option<&str>),
+    (command, request): (&Text, &Request),
     receipt: Receipt,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
@@ -28,7 +29,7 @@ pub(super) async fn text(
     if length == 0 {
         check_kind(&space, path)?;
     }
-    let (new, mut written) = (new_text(command, read, answer)?, space.clone());
+    let (new, mut written) = (new_text(command, request, answer)?, space.clone());
     let commit = match command {
         Text::Get { range, format, .. } => {
             answer.say(json!({ "value": get(&text, *range, *format)? }));
@@ -79,11 +80,17 @@ fn check_kind(space: &Space, path: &str) -> Result<(), Error> {
 /// The text to write: the argument, or what was read from a file or from standard input.
 fn new_text<'a>(
     command: &'a Text,
-    read: Option<&'a str>,
+    request: &'a Request,
     answer: &mut Answer<'_>,
 ) -> Result<Cow<'a, str>, Failure> {
     let Some(input) = command.input() else { return Ok("".into()) };
-    match read {
+    let is_option = input.text.strip_prefix("--").is_some_and(|name| name.starts_with(char::is_alphabetic));
+    match request.input.as_deref() {
+        // A misspelt option must not replace a whole text.
+        None if is_option && !request.arguments.as_text => Err(Failure::usage(format!(
+            "`{}` is not an option: to write it as text, pass --text",
+            input.text
+        ))),
         None => Ok(input.text.as_str().into()),
         // The command before the pipe may have failed.
         Some("") if !matches!(command, Text::Insert { .. }) => Err(Failure::other(

@@ -44,6 +44,7 @@ fn edit(home: &Home) {
     assert!(home.line("text delete board/note 3..1").err.contains("ends before it starts"));
     home.line("text mark board/note .. link").refused(2, "needs its URL");
     home.line("text set board/note").refused(1, "the input is empty");
+    home.line("text set board/note --fiel=a").refused(2, "pass --text");
     home.ask("undo board --keep 5");
     home.ask("text delete board/note ..");
     assert_eq!(get(home, "board/note"), "");
@@ -77,6 +78,15 @@ fn a_script_edits_a_text_with_and_without_a_running_node() {
         read_files(&home);
         serving.into_iter().for_each(crate::support::Serving::stop);
     }
+}
+
+#[test]
+fn a_text_larger_than_a_transaction_is_set_exported_and_imported() {
+    let home = Home::with_space("board");
+    let large: String = (0..120_000).map(|n| format!("Zeile {n} für\n")).collect();
+    home.piped("text set board/book", &large).fine();
+    home.piped("import board/copy - --kind text", home.line("export board/book").out).fine();
+    assert!(home.ask("text get board/copy")["value"] == large);
 }
 
 #[test]
@@ -144,6 +154,7 @@ fn reports_name_a_text_without_showing_its_rows() {
         assert_eq!(shown, [json!(["text", null, true])], "{asked}");
     }
     let explained = home.ask("explain board/note");
+    assert_eq!(explained[0]["rows"][0]["part"], "part");
     assert_eq!(
         (&explained[0]["kind"], &explained[0]["rows"][0]["live"][0]["value"]),
         (&json!("text"), &json!(true))
