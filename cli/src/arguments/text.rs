@@ -18,7 +18,7 @@ pub(crate) enum Text {
         /// Such as 4..9, 4.. or ..9. The end is not included.
         #[arg(value_parser = positions)]
         range: Option<Positions>,
-        /// The form of the output.
+        /// The form of the output. `raw` has U+FFFC for each embedded object, and `plain` does not. `spans` is JSON with all marks.
         #[arg(long, value_enum, default_value = "raw")]
         format: Format,
     },
@@ -127,15 +127,10 @@ pub(crate) struct Conversion {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Format {
-    /// The characters as positions count them, with U+FFFC for each embedded object.
     Raw,
-    /// The characters without embedded objects.
     Plain,
-    /// CommonMark.
     Markdown,
-    /// Elements for the body of a page.
     Html,
-    /// JSON: runs of characters with their marks.
     Spans,
 }
 
