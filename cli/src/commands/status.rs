@@ -53,7 +53,8 @@ pub(super) fn status(node: &Node, answer: &mut Answer<'_>) {
 fn space(node: &Node, space: &Space) -> Result<Value, Error> {
     let status = space.status()?;
     let Status { space: id, root, rows, staged, replicas, unsynced, unsynced_since, .. } = status;
-    let Status { stats, gossip_in, bytes_in, bytes_out, peers, outdated, .. } = status;
+    let Status { stats, gossip_in, bytes_in, bytes_out, peers, .. } = status;
+    let outdated = space.outdated();
     let mut described = json!({
         "name": space.name(),
         "id": id.to_string(),
