@@ -33,6 +33,18 @@ async fn an_editor_that_lags_types_where_its_user_sees_it() -> Result<()> {
     Ok(())
 }
 
+/// An editor that was opened right after an edit lost that edit's row, and so never saw its letters deleted.
+#[tokio::test]
+async fn an_editor_follows_letters_that_were_typed_just_before_it_was_opened() -> Result<()> {
+    let (_node, board) = alone().await?;
+    let body = board.text("body");
+    body.push("abc").await?;
+    let editor = body.editor()?;
+    body.delete(1..2).await?;
+    assert_eq!(editor.catch_up()?.edits, [TextEdit { at: 1, delete: 1, insert: String::new() }]);
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_failed_batch_leaves_no_letter_and_an_editor_is_told() -> Result<()> {
     let (_node, board) = alone().await?;

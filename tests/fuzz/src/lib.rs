@@ -13,6 +13,7 @@
 //! | [`tickets`] | the text of a ticket | one text per ticket |
 //! | [`stores`] | damage to a store | an error or a consistent store; no panic |
 //! | [`documents`] | a change or a saved document from another member | no panic; local edits are kept |
+//! | [`texts`] | edits and merges of two replicas, and forged rows | edits act as on a string; widgets follow |
 //! | [`images`] | a backup, or damage to its blocks | an error or a consistent store; no panic |
 
 mod deltas;
@@ -28,6 +29,7 @@ mod sessions;
 mod stores;
 #[cfg(test)]
 mod tests;
+mod texts;
 mod tickets;
 
 pub use deltas::deltas;
@@ -37,13 +39,14 @@ pub use gates::gates;
 pub use images::images;
 pub use sessions::sessions;
 pub use stores::stores;
+pub use texts::texts;
 pub use tickets::tickets;
 
 /// A function that a fuzzer calls.
 pub type Target = fn(&[u8]);
 
 /// All targets by name.
-pub const TARGETS: [(&str, Target); 8] = [
+pub const TARGETS: [(&str, Target); 9] = [
     ("deltas", deltas),
     ("frames", frames),
     ("gates", gates),
@@ -52,4 +55,5 @@ pub const TARGETS: [(&str, Target); 8] = [
     ("stores", stores),
     ("images", images),
     ("documents", documents),
+    ("texts", texts),
 ];

@@ -15,6 +15,7 @@ pub fn of(target: &str) -> Vec<Vec<u8>> {
         "tickets" => tickets(),
         "stores" => stores(),
         "documents" => crate::documents::seeds(),
+        "texts" => crate::texts::seeds(),
         "images" => crate::images::seeds(),
         _ => Vec::new(),
     }

@@ -153,6 +153,16 @@ fn letters_stay_deleted_when_another_device_has_copied_them_into_a_page() {
 }
 
 #[test]
+fn a_machine_that_is_restored_with_its_memory_does_not_reuse_the_ids_that_it_receives() {
+    let [mut device] = Device::with("one");
+    let mut restored = device.clone();
+    device.replace(3..3, " two");
+    restored.merge(&device);
+    restored.replace(0..0, "zero ");
+    assert_eq!(restored.get(), "zero one two");
+}
+
+#[test]
 fn a_text_that_was_written_for_long_holds_what_it_shows() {
     let ([mut one, mut other], mut random) = (Device::with(&"x".repeat(2000)), Random::new(1));
     for round in 0..600 {

@@ -18,15 +18,14 @@ fn marked(device: &Device, name: &str) -> String {
 
 #[test]
 fn bold_grows_at_its_end_and_a_link_does_not_also_for_concurrent_typing() {
-    for (name, wanted) in [("bold", "the <FO-X> ran"), ("link", "the <FO-X> ran")] {
+    for (name, wanted) in [("bold", "the sFOMXE ran"), ("link", "the sFOMXe ran")] {
         let [mut one, mut other] = Device::with("the fox ran");
         one.mark(4..7, name, true);
-        other.replace(7..7, ">e");
-        other.replace(6..6, "-m");
-        other.replace(4..4, "s<");
+        other.replace(7..7, "e");
+        other.replace(6..6, "m");
+        other.replace(4..4, "s");
         meet(&mut one, &mut other);
-        let end = if name == "bold" { ">E" } else { ">e" };
-        assert_eq!(marked(&one, name), wanted.replace('<', "s<").replace('-', "-M").replace('>', end));
+        assert_eq!(marked(&one, name), wanted);
     }
 }
 

@@ -67,6 +67,8 @@ pub(super) type Changed = Vec<(RowKey, Vec<Payload>)>;
 /// A text in memory. It shows the rows as of its last [refresh](Self::refresh), and its own edits.
 ///
 /// It may be edited without a refresh. Positions then refer to what it shows, and the edit is concurrent to the newer rows.
+///
+/// **A clone gives its letters the same ids.** To edit both copies, [fork](Self::fork) the text.
 #[derive(Clone, Debug)]
 pub struct LoadedText {
     pub(super) view: TextView,
@@ -99,7 +101,9 @@ impl LoadedText {
     /// A copy for another editor.
     #[must_use]
     pub fn fork(&self, salt: u64) -> Self {
-        Self { salt, session: None, note: OpenNote::default(), ..self.clone() }
+        let mut copy = Self { salt, session: None, ..self.clone() };
+        copy.close_note();
+        copy
     }
 
     /// The view that it shows.

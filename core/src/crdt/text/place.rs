@@ -177,7 +177,6 @@ impl Gap<'_> {
             let ranks = match (low, high) {
                 (None, None) => [0; 2],
                 (Some((low, _)), None) => [low + 1, low],
-                // Next to the higher bound: the owner of this run may have typed after the lower one.
                 (_, Some((high, _))) => [high - 1, high],
             };
             let key = |(rank, step): (i32, Option<Step>)| (rank, step.map(|step| step.owner));
