@@ -286,30 +286,25 @@ impl LoadedText {
         self.session.take_if(|session| {
             session.is_overtaken(&changed, [].into_iter()) || session.is_overtaken(&letters, new.ids())
         });
-        let before = core::mem::take(&mut self.rows);
-        let mut after = before.clone();
-        for ((key, _), held) in letters.iter().zip(held) {
-            if held.payloads.is_empty() {
-                after.remove(key)
-            } else {
-                after.insert(key.clone(), held)
-            };
-        }
-        if before.keys().all(|key| Class::of(key) == Some(Class::Mark)) {
+        let gone: Vec<Held> = letters.iter().filter_map(|(key, _)| self.rows.remove(key)).collect();
+        if gone.is_empty() && self.rows.values().all(|held| held.extent.is_empty()) {
             self.letters.change(Vec::new(), new.summed().letters, report);
         } else {
-            for payload in
-                letters.iter().filter_map(|(key, _)| before.get(key)).flat_map(|held| &held.payloads)
-            {
-                decode(payload, &mut new);
+            let mut old = facts_of(gone.iter());
+            let ids = united(old.ids().chain(new.ids()).collect());
+            let others = self.rows.values().filter(|held| !overlapping(&ids, &held.extent).is_empty());
+            let others = facts_of(others).select(&ids, true);
+            for facts in [&mut old, &mut new] {
+                facts.letters.extend_from_slice(&others.letters);
+                facts.deleted.extend_from_slice(&others.deleted);
             }
-            let ids = united(new.ids().collect());
-            let [old, new] =
-                [&before, &after].map(|rows| select(facts_about(rows, &ids).summed().letters, &ids, true));
+            let [old, new] = [old, new].map(|facts| facts.summed().letters);
             let same = unchanged(&old, &new);
             self.letters.change(select(old, &same, false), select(new, &same, false), report);
         }
-        self.rows = after;
+        for ((key, _), held) in letters.iter().zip(held).filter(|(_, held)| !held.payloads.is_empty()) {
+            self.rows.insert(key.clone(), held);
+        }
         self.count_notes();
         !changed.is_empty()
     }
@@ -329,12 +324,8 @@ impl LoadedText {
     }
 }
 
-/// At least all facts about some ids.
-fn facts_about<'a>(rows: &'a BTreeMap<RowKey, Held>, ids: &[Range<Id>]) -> Facts<'a> {
+fn facts_of<'a>(rows: impl Iterator<Item = &'a Held>) -> Facts<'a> {
     let mut facts = Facts::default();
-    for held in rows.values().filter(|held| !overlapping(ids, &held.extent).is_empty()) {
-        held.payloads.iter().for_each(|payload| _ = decode(payload, &mut facts));
-    }
-    facts.letters.retain(|piece| !overlapping(ids, &piece.ids()).is_empty());
+    rows.flat_map(|held| &held.payloads).for_each(|payload| _ = decode(payload, &mut facts));
     facts
 }
