@@ -26,7 +26,7 @@ impl Text {
     /// Fails if the path holds no text, or a text with block markers of Automerge. Nothing is written then.
     pub fn copy_from(&self, document: &Document, path: &str) -> Commit<()> {
         let spans = document.load().and_then(|doc| {
-            let text = find_text(&*doc, path)?.ok_or_else(|| missing(path))?;
+            let text = find_text(&doc, path)?.ok_or_else(|| missing(path))?;
             spans_of(&*doc, &text)
         });
         spans.map_or_else(|error| self.edit(|_| Err(error)), |spans| self.set_spans(&spans))

@@ -7,7 +7,7 @@ use super::{on, sample};
 #[tokio::test]
 async fn more_marks_than_a_transaction_holds_are_set_once() -> Result<()> {
     let (node, board) = crate::alone().await?;
-    let marks = |n: usize| (n % 2 == 0).then(|| ("bold".to_owned(), on())).into_iter().collect();
+    let marks = |n: usize| (n.is_multiple_of(2)).then(|| ("bold".to_owned(), on())).into_iter().collect();
     let many: Vec<_> = (0..700).map(|n| TextSpan { text: format!("{n} "), marks: marks(n) }).collect();
     let note = board.text("note");
     note.set_spans(&many).await?;
