@@ -32,11 +32,12 @@ async function run(rejoin, data, ...words) {
   return JSON.parse(stdout);
 }
 
-/** Creates an empty board in the table layout, as the page does. */
+/** Creates an empty board with a table and a native text, as the page does. */
 async function create(rejoin, data) {
   const notice = JSON.parse(await readFile(new URL("src/notice.json", import.meta.url), "utf8"));
   await run(rejoin, data, "new", NAME);
   await run(rejoin, data, "register", "put", `${NAME}/layout`, '"table"');
+  await run(rejoin, data, "register", "put", `${NAME}/note-layout`, '"text"');
   await run(rejoin, data, "list", "push", `${NAME}/cards`, JSON.stringify({ title: notice, notice }));
 }
 

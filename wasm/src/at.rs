@@ -7,15 +7,16 @@ use rejoin::core::engine::{Transaction, WriteError};
 use rejoin::core::row::Object;
 use rejoin::core::{SpaceId, error::KeyError};
 use rejoin::net::replica::Storage;
-use rejoin::{Batch, Commit, Error, Space};
+use rejoin::{Batch, Commit, Error, Space, Text, TextWriter};
 use wasm_bindgen::JsValue;
 
-use crate::error::{Result, fail, thrown};
+use crate::error::{Result, described, fail, thrown};
 use crate::shown::Shown;
 use crate::written::Written;
 
 type Act<'a> = &'a mut dyn FnMut(&mut Transaction<'_, Storage>) -> std::result::Result<(), WriteError>;
 type Run<'a> = &'a mut dyn FnMut(&mut Within<'_, '_, '_>) -> std::result::Result<(), Error>;
+type EditText<'a> = &'a mut dyn FnMut(&mut TextWriter<'_, '_>) -> std::result::Result<(), Error>;
 type Look<'a> = &'a mut dyn FnMut(&Shown<'_, '_>) -> std::result::Result<(), WriteError>;
 
 /// A transaction that is open while the app's function runs.
@@ -24,6 +25,8 @@ pub trait Open {
     fn space(&self) -> SpaceId;
     /// Runs `act` in the transaction. `object` is the object to be written, if any.
     fn act(&mut self, object: Option<&Object>, act: Act<'_>) -> std::result::Result<(), Error>;
+    /// Edits a text in the transaction. A failed edit fails the whole batch, and later edits do not run.
+    fn text(&mut self, text: &Text, edit: EditText<'_>);
 }
 
 environmental::environmental!(open: trait Open);
@@ -41,6 +44,10 @@ impl Open for Within<'_, '_, '_> {
     fn act(&mut self, object: Option<&Object>, act: Act<'_>) -> std::result::Result<(), Error> {
         object.map_or(Ok(()), |object| self.batch.check(object))?;
         act(self.batch.rows()).map_err(Error::from)
+    }
+
+    fn text(&mut self, text: &Text, edit: EditText<'_>) {
+        self.batch.text(text, edit);
     }
 }
 
@@ -121,6 +128,22 @@ fn write(space: &Space, object: &Object, act: Act<'_>) -> Result<Written> {
         return Ok(Written::later());
     }
     Written::of(commit(space, &mut |within| within.act(Some(object), &mut *act)))
+}
+
+/// Reads or edits a text in the open batch. `object` is that of the text.
+pub(crate) fn text(text: &Text, object: &Object, edit: EditText<'_>) -> Result<()> {
+    outside_step()?;
+    let mut outcome = None;
+    open::with(|open| match open.act(Some(object), &mut |_| Ok(())) {
+        Ok(()) => open.text(text, &mut |writer| {
+            let edited = edit(writer);
+            outcome = Some(edited.as_ref().copied().map_err(described));
+            edited
+        }),
+        Err(error) => outcome = Some(Err(thrown(error))),
+    });
+    outcome
+        .unwrap_or_else(|| Err(fail("BATCH", "an earlier edit of a text has failed, and so has this batch")))
 }
 
 /// Reads the current rows, including the writes of an open batch.

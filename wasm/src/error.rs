@@ -15,7 +15,12 @@ pub fn start() {
 
 /// Converts an error of the library to a JavaScript error.
 pub fn thrown(error: Error) -> JsValue {
-    fail(code(&error), &error.to_string())
+    described(&error)
+}
+
+/// Like [`thrown`], for an error that is still needed.
+pub fn described(error: &Error) -> JsValue {
+    fail(code(error), &error.to_string())
 }
 
 fn code(error: &Error) -> &'static str {

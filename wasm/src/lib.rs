@@ -6,7 +6,7 @@
 //! | module | what it holds |
 //! |---|---|
 //! | [`node`], [`space`] | a node without files, and its spaces |
-//! | [`counter`], [`set`], [`map`], [`table`], [`register`], [`list`], [`log`] | one class for each kind of object |
+//! | [`counter`], [`set`], [`map`], [`table`], [`register`], [`list`], [`log`], [`text`] | one class for each kind of object |
 //! | [`source`], [`changes`] | single rows and pages of rows; which rows changed |
 //! | [`index`], [`selection`] | queries on a map; on a table |
 //! | [`task`] | yielding to the page during long work |
@@ -44,6 +44,7 @@ pub mod source;
 pub mod space;
 pub mod table;
 pub mod task;
+pub mod text;
 pub mod written;
 
 pub use rejoin_js::value;

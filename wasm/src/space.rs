@@ -5,7 +5,7 @@ use rejoin::core::engine::Event;
 use rejoin::core::id::ReplicaId;
 use rejoin::core::row::RowKey;
 use rejoin::net::replica::{News, RecvError};
-use rejoin::{Feature, Grant, Incident, Outdated, Space as Inner, Token, What};
+use rejoin::{Feature, Grant, Incident, Outdated, Space as Inner, Token, Unit, What};
 use wasm_bindgen::prelude::wasm_bindgen;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::spawn_local;
@@ -20,6 +20,7 @@ use crate::register::Register;
 use crate::rows::Rows;
 use crate::set::OrSet;
 use crate::table::Table;
+use crate::text::Text;
 use crate::value::set;
 use crate::written::{Written, time, wanted};
 
@@ -78,6 +79,11 @@ impl Space {
     /// The log at a path.
     pub fn log(&self, path: &str) -> Result<Log> {
         At::new(&self.0, path).map(Log)
+    }
+
+    /// The text at a path, with positions in UTF-16 units.
+    pub fn text(&self, path: &str) -> Result<Text> {
+        Text::new(&self.0, path, Unit::Utf16)
     }
 
     /// The rows of the document at a path.
@@ -271,6 +277,13 @@ impl Space {
     pub fn redo(&self) -> Result<bool> {
         at::outside(&self.0)?;
         self.0.redo().detach().map(|undone| undone.is_some()).map_err(thrown)
+    }
+
+    /// Makes the next edit of a text begin a new undo step.
+    #[wasm_bindgen(js_name = endUndoStep)]
+    pub fn end_undo_step(&self) -> Result<()> {
+        at::outside(&self.0)?;
+        self.0.end_undo_step().map_err(thrown)
     }
 
     /// Calls a function after each event, never from inside another call.

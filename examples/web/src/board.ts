@@ -1,6 +1,6 @@
 /** Every change that users can make to the cards, in the layout that the board has. Each is one transaction. */
 import * as list from "./list.js";
-import { type Card, type Column, COLUMNS, type Shared } from "./schema.js";
+import { type Card, type Column, COLUMNS, hasNativeNote, type Shared } from "./schema.js";
 import * as table from "./table.js";
 
 /** Maximum number of undo steps. */
@@ -51,28 +51,37 @@ export function step(board: Shared, id: string, [across, down]: readonly [number
   return true;
 }
 
-/** Whether to offer `convert`. A board without cards may be a table that has not arrived yet. */
-export const isConvertible = (board: Shared): boolean => layout(board) === list && board.cards.value.length > 0;
+/** Whether to offer `convert`. An empty board may be a converted one that has not arrived yet. */
+export const isConvertible = (board: Shared): boolean =>
+  (layout(board) === list && board.cards.value.length > 0) || (!hasNativeNote(board) && board.note.length > 0);
 
 /**
- * Changes the board to the table layout, on all devices. Older versions then miss new cards, renames and moves.
+ * Moves the cards to the table and the note to the native text, on all devices. Older versions then stop syncing the board.
  *
  * It clears the undo history: undoing it would hide the cards that other devices have added since.
  */
 export async function convert(board: Shared): Promise<void> {
   await board.$.keepUndo(0);
   try {
-    if (layout(board) === table) return;
-    const all = list.cards(board);
-    for (let first = 0; first < all.length; first += COPIES) {
-      board.$.batch(() => all.slice(first, first + COPIES).forEach((card, at) => table.copy(board, card, first + at)));
+    // Each layout changes last, so an interrupted conversion is offered again.
+    if (layout(board) === list) convertCards(board);
+    if (!hasNativeNote(board)) {
+      board["note-text"].set(board.note.value);
+      board["note-layout"].set("text");
     }
-    // The layout changes last, so an interrupted conversion is offered again.
-    await board.$.batch(() => {
-      board.layout.set("table");
-      list.addNotice(board);
-    });
+    await board.$.saved();
   } finally {
     await board.$.keepUndo(UNDOS);
   }
+}
+
+function convertCards(board: Shared): void {
+  const all = list.cards(board);
+  for (let first = 0; first < all.length; first += COPIES) {
+    board.$.batch(() => all.slice(first, first + COPIES).forEach((card, at) => table.copy(board, card, first + at)));
+  }
+  board.$.batch(() => {
+    board.layout.set("table");
+    list.addNotice(board);
+  });
 }

@@ -19,7 +19,7 @@ export class Conversion {
   begin(board: Shared): () => void {
     this.#board = board;
     const show = (): void => void (the("older", HTMLElement).hidden = !isConvertible(board));
-    const stops = sources(board).map((source) => source.subscribe(show));
+    const stops = [...sources(board), board["note-layout"], board.note].map((source) => source.subscribe(show));
     show();
     return () => {
       // The user was asked about this board, not about the next one.

@@ -3,7 +3,7 @@ import { type Db, open, type OpenOptions } from "rejoin";
 import { loadDocuments } from "rejoin/doc";
 
 import { the } from "../../page/dom.js";
-import type { Shared } from "./schema.js";
+import { hasNativeNote, type Shared } from "./schema.js";
 import { Boards } from "./boards.js";
 import { Columns } from "./columns.js";
 import { Conversion } from "./convert.js";
@@ -50,13 +50,13 @@ async function show(db: Db): Promise<void> {
   await boards.begin();
 }
 
-/** Sets up undo and redo. They apply to the note while it has the focus, and to the rest of the board otherwise. */
+/** Sets up undo and redo. A note in a document has its own history, which applies while it has the focus. */
 function history(shown: () => Shared | undefined): void {
   const note = the("note", HTMLTextAreaElement);
   const back = (isUndo: boolean): void => {
     const board = shown();
     if (board === undefined) return;
-    const of = document.activeElement === note ? board.note : board.$;
+    const of = document.activeElement === note && !hasNativeNote(board) ? board.note : board.$;
     attempt(() => (isUndo ? of.undo() : of.redo()) || toast(isUndo ? "There is nothing of yours to take back" : "There is nothing to do again"));
   };
   for (const [id, isUndo] of [["undo", true], ["redo", false]] as const) {

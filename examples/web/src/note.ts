@@ -2,7 +2,7 @@
 import { bindTextarea } from "rejoin/textarea";
 
 import { el, framed, say, the } from "../../page/dom.js";
-import type { Shared } from "./schema.js";
+import { noteOf, type Shared } from "./schema.js";
 import { onOthers, others, type People, type Person } from "./people.js";
 
 export class Note {
@@ -26,7 +26,15 @@ export class Note {
     this.#area.addEventListener("focus", tell, { signal });
     this.#area.addEventListener("blur", () => this.#people.goTo(""), { signal });
     document.addEventListener("selectionchange", tell, { signal });
-    const stops = [bindTextarea(board.note, this.#area), board.note.subscribe(render), onOthers(board, render)];
+    let unbind = (): void => {};
+    const bind = (): void => {
+      unbind();
+      unbind = bindTextarea(noteOf(board), this.#area, { history: board.$ });
+      tell();
+      render();
+    };
+    const texts = [board.note, board["note-text"]].map((text) => text.subscribe(render));
+    const stops = [board["note-layout"].subscribe(bind, { immediate: true }), () => unbind(), ...texts, onOthers(board, render)];
     this.#area.disabled = false;
     this.#show(board);
     return () => {
@@ -65,7 +73,7 @@ export class Note {
 /** Returns the cursor for a position, or the end cursor if the note was never written. */
 function cursor(board: Shared, at: number): string {
   try {
-    return board.note.cursor(Math.min(at, board.note.length));
+    return noteOf(board).cursor(Math.min(at, noteOf(board).length));
   } catch {
     return "e";
   }
@@ -75,7 +83,7 @@ function cursor(board: Shared, at: number): string {
 function place(board: Shared, { at }: Person): number | undefined {
   if (!at.startsWith("note:")) return undefined;
   try {
-    return board.note.position(at.slice("note:".length));
+    return noteOf(board).position(at.slice("note:".length));
   } catch {
     return undefined;
   }

@@ -1,6 +1,6 @@
 /** The shared data. examples/README.md defines the layout for both programs. */
-import { type Board, counter, list, map, register, set, table } from "rejoin";
-import { text } from "rejoin/doc";
+import { type Board, counter, list, map, register, set, table, text } from "rejoin";
+import { text as documentText } from "rejoin/doc";
 
 export const COLUMNS = ["todo", "doing", "done"] as const;
 export type Column = (typeof COLUMNS)[number];
@@ -17,10 +17,18 @@ export const schema = {
   column: map<Column>(),
   tags: set<string>(),
   likes: counter(),
-  note: text(),
+  "note-layout": register<"text">(),
+  "note-text": text(),
+  // The note of a board that is not converted.
+  note: documentText(),
 };
 
 export type Shared = Board<typeof schema>;
+
+/** Whether the note is the native text. A board of which nothing has arrived yet uses the document. */
+export const hasNativeNote = (board: Shared): boolean => board["note-layout"].value === "text";
+
+export const noteOf = (board: Shared) => (hasNativeNote(board) ? board["note-text"] : board.note);
 
 export interface Card {
   readonly id: string;

@@ -4,13 +4,14 @@ import { test } from "node:test";
 import { launch, page as open, profile, serve } from "./harness.mjs";
 
 /** Opens a page with three boards of one text, each bound to its own element or editor. */
-async function start(t, path, begin) {
+async function start(t, path, begin, isNative = false) {
   const server = await serve();
   t.after(() => server.close());
   const browser = await launch(t, await profile(t));
   const page = await open(t, browser, server.url + path);
-  await page.evaluate(async () => {
-    const { doc, network, text } = globalThis.rejoin;
+  await page.evaluate(async (isNative) => {
+    const { doc, network } = globalThis.rejoin;
+    const text = globalThis.rejoin[isNative ? "nativeText" : "text"];
     const net = await network(3);
     const schema = { body: text(), note: doc() };
     const first = await net.dbs[0].create(schema);
@@ -19,9 +20,9 @@ async function start(t, path, begin) {
     const { random, places } = await import("/scripts/random.mjs");
     Object.assign(globalThis, { net, boards, random, places });
     // The third board writes this, because the tests do not use its undo.
-    await boards[2].body.splice(0, 0, "begin 👩‍👩‍👧‍👦\r\n<mark>");
+    await boards[2].body.set("begin 👩‍👩‍👧‍👦\r\n<mark>".replace("\r", isNative ? "" : "\r"));
     await net.settle(boards);
-  });
+  }, isNative);
   await page.evaluate(begin);
   return page;
 }
@@ -194,6 +195,12 @@ const editors = () => {
 test("500 edits in two editors converge across partitions, and a third keeps its selection", async (t) => {
   const page = await start(t, "editor", editors);
   check(await page.evaluate(`(${editByChance})(2, globalThis.elements)`));
+});
+
+test("500 edits of a native text converge across partitions, in textareas and in editors", async (t) => {
+  for (const [path, widgets] of [["", textareas], ["editor", editors]]) {
+    check(await (await start(t, path, widgets, true)).evaluate(`(${editByChance})(3, globalThis.elements)`));
+  }
 });
 
 test("an editor handles typing, and changes at several positions at once", async (t) => {

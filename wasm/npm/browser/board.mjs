@@ -127,7 +127,7 @@ export async function held(served) {
     cards: { todo: column("todo"), doing: column("doing"), done: column("done") },
     tags: at("tags", []).toSorted((a, b) => a.localeCompare(b)),
     likes: at("likes", 0),
-    note: at("note", {}).text ?? "",
+    note: at("note-text", ""),
   };
 }
 

@@ -40,13 +40,16 @@ const NAMES = await (async () => {
 const MAIN = ["index", "testing", "document/index", "textarea"];
 /** The page for an editor, which needs inline styles. */
 const EDITOR = "/editor";
+/** The page of widgets.mjs. TipTap assigns HTML as strings, and shows images. */
+const WIDGETS = "/widgets";
+const WIDGETS_POLICY = `${POLICY.replace(/require-trusted.*/, "")}style-src 'unsafe-inline'; img-src data:`;
 
 function script(path) {
   const names = path === "/main.js" ? MAIN : [...MAIN, "codemirror"];
   const lines = names.map((name, at) => `import * as it${at} from "/dist/${name}.js";`);
   if (path !== "/main.js") lines.push('import * as state from "@codemirror/state"; import * as view from "@codemirror/view";');
   const all = [...names.map((_, at) => `it${at}`), ...(path === "/main.js" ? [] : ["state", "view"])];
-  return `${lines.join("\n")}\nglobalThis.rejoin = Object.assign({}, ${all.join(", ")});`;
+  return `${lines.join("\n")}\nglobalThis.rejoin = Object.assign({ nativeText: it0.text }, ${all.join(", ")});`;
 }
 
 /** Resolves names as the server does. Each script keeps its own URL, beside which it finds its WebAssembly. */
@@ -56,9 +59,12 @@ function served(bundler) {
     namespace: "served",
     external: path.startsWith("#text/"),
   }));
-  bundler.onLoad({ filter: /./ }, async ({ path }) => ({
-    contents: (await readFile(file(path), "utf8")).replaceAll("import.meta.url", `new URL("${path}", location.href)`),
-  }));
+  bundler.onLoad({ filter: /./ }, ({ path }) => located(path));
+}
+
+/** A script for the bundler, which keeps the URL that it is served at. */
+async function located(path) {
+  return { contents: (await readFile(file(path), "utf8")).replaceAll("import.meta.url", `new URL("${path}", location.href)`) };
 }
 
 let bundled;
@@ -69,20 +75,29 @@ async function bundle() {
   return (await bundled).outputFiles[0].text;
 }
 
+let widgets;
+/** The script of the page with all editors. */
+async function bundleWidgets() {
+  const entryPoints = [new URL("widgets.mjs", import.meta.url).pathname];
+  const own = { name: "own", setup: (bundler) => bundler.onLoad({ filter: /wasm\/npm\/dist\// }, ({ path }) => located(path.slice(path.lastIndexOf("/dist/")))) };
+  widgets ??= build({ entryPoints, bundle: true, format: "esm", write: false, external: ["#text/*"], plugins: [own] });
+  return (await widgets).outputFiles[0].text;
+}
+
 /** Serves the package, and a page whose only script makes it `globalThis.rejoin`. */
 export async function serve() {
   const server = createServer(async (request, answer) => {
     const path = request.url ?? "/";
-    answer.setHeader("content-security-policy", path === EDITOR ? `${POLICY}; style-src 'unsafe-inline'` : POLICY);
+    answer.setHeader("content-security-policy", { [EDITOR]: `${POLICY}; style-src 'unsafe-inline'`, [WIDGETS]: WIDGETS_POLICY }[path] ?? POLICY);
     try {
-      if (path === "/" || path === EDITOR) {
+      if (["/", EDITOR, WIDGETS].includes(path)) {
         answer.setHeader("content-type", "text/html");
         answer.end(`<!doctype html><title>page</title><script type="module" src="${path === "/" ? "" : path}/main.js"></script>`);
         return;
       }
-      if (path === "/main.js") {
+      if (path === "/main.js" || path === `${WIDGETS}/main.js`) {
         answer.setHeader("content-type", TYPES.js);
-        answer.end(await bundle());
+        answer.end(await (path === "/main.js" ? bundle() : bundleWidgets()));
         return;
       }
       let body = path.endsWith("/main.js") ? script(path) : await readFile(file(path));

@@ -107,6 +107,33 @@ test("an older board keeps its list until a user converts it, and two users may 
   await shows(pages, { todo: ["Late", "Later", "New"], doing: ["Rice", "Rye bread"], done: ["Oat milk"] });
 });
 
+test("an older board keeps its document until a user converts it, and two conversions give the note once", async (t) => {
+  const served = await Served.start(t);
+  const { ticket } = await older(served, "Milk");
+  const pages = [await person(t, `${served.url}#t=${ticket}`), await person(t, `${served.url}#t=${ticket}`)];
+  const [ada, bo] = pages;
+  const notes = (text) => Promise.all(pages.map((page) => page.waitForFunction((text) => note.value === text, { polling: 20 }, text)));
+  const paths = async () => (await served.run("export", "older")).map(({ path }) => path).filter((path) => path.startsWith("note"));
+  await ada.type("#note", "Gloves 🧤");
+  await notes("Gloves 🧤");
+  assert.deepEqual(await paths(), ["note"]);
+  for (const page of pages) {
+    await page.click("#offline");
+    await convert(page);
+    await page.waitForFunction("toast.textContent === 'The board is converted'");
+  }
+  await bo.type("#note", "!");
+  for (const page of pages) await page.click("#offline");
+  await notes("Gloves 🧤!");
+  assert.deepEqual((await paths()).toSorted(), ["note", "note-layout", "note-text"]);
+  await bo.click("#undo");
+  await notes("Gloves 🧤");
+  // An emptied note must not show the document again.
+  await ada.$eval("#note", (note) => (note.focus(), note.select()));
+  await ada.keyboard.press("Backspace");
+  await notes("");
+});
+
 test("a card that is written before the board has arrived shows in the table layout", async (t) => {
   const served = await Served.start(t);
   const ada = await person(t, served.address);

@@ -80,6 +80,21 @@ async function write(board) {
   await board.$.saved();
 }
 
+/** What an editor does with a text. */
+async function type(body) {
+  body.subscribe(quiet);
+  const editor = body.units("utf16").editor();
+  await body.set(`${editor.value}${"Größe 👋 und mehr\n".repeat(400)}`);
+  editor.catchUp();
+  for (let n = 0; n < 300; n += 1) editor.replace(n % 3, n % 5 === 4 ? 3 : n % 3, "ab");
+  await body.edit((it) => [it.insert(0, "title\n"), it.mark(0, 3, "bold"), it.unmark(1, 2, "bold"), it.setBlock(0, { type: "heading" }), it.embed(1, { type: "rule" })]);
+  await body.delete(4, 5);
+  editor.catchUp();
+  await editor.mark(0, 3, "link", "a");
+  void [editor.spans(), body.slice(0, 2), editor.position(editor.cursor(2)), body.position(body.cursorAfter(2))];
+  editor.close();
+}
+
 /** Makes a used database: it has synced with `many` devices, and has conflicts and removals. */
 async function live(open, schema, path, many) {
   const { connect, network, settled } = await import("../dist/testing.js");
@@ -142,6 +157,15 @@ const PAGES = {
       }
       for (let n = 0; n < SPACES; n += 1) await (await db.spaceOrCreate(`space-${n}`, schema)).likes.add(1);
       for (const space of db.home.node.spaces()) space.rememberOthers();
+      await db.close();
+    }
+  },
+  // Texts are in the second part, so that pages without one start as early.
+  async types(open, _schema, path) {
+    const { text } = await import("../dist/index.js");
+    for (let time = 0; time < 2; time += 1) {
+      const db = await open({ path: join(path, "typed"), offline: false });
+      await type((await db.spaceOrCreate("board", { body: text() })).body);
       await db.close();
     }
   },
@@ -213,7 +237,7 @@ if (isMainThread) {
     // This run only prepares the databases, so its functions do not count.
     await places("lives", module, path);
     const parts = new Map();
-    for (const [part, pages] of [["begins", "showsMore"], ["shows", "opens", "forgets", "misses"]].entries()) {
+    for (const [part, pages] of [["begins", "types", "showsMore"], ["shows", "opens", "forgets", "misses"]].entries()) {
       for (const page of pages) for (const place of await places(page, module, path)) parts.set(place, 1 - part);
     }
     await writeFile(out, [...parts].map(([place, part]) => `${place} ${part}\n`).join(""));

@@ -1,41 +1,85 @@
 /** Binds a text to a CodeMirror 6 editor. */
 import { Annotation, ChangeSet, Prec, Transaction, type Extension } from "@codemirror/state";
-import { keymap, ViewPlugin, type EditorView, type PluginValue, type ViewUpdate } from "@codemirror/view";
+import { Decoration, keymap, ViewPlugin, WidgetType, type DecorationSet, type EditorView, type PluginValue, type ViewUpdate } from "@codemirror/view";
 
-import type { Text } from "./document/index.js";
-import { Mirror } from "./document/mirror.js";
+import type { Text as DocumentText } from "./document/index.js";
 import { between, cross, type Step } from "./document/steps.js";
+import { caretElement, Carets, selectionStyle, type Caret } from "./editors/carets.js";
+import { Pause } from "./editors/pause.js";
+import { plainText, type BindOptions, type PlainText } from "./editors/plain.js";
+import type { Text } from "./text/text.js";
+
+export type { BindOptions };
 
 /** Marks transactions that come from the shared text, not from the user. */
 const ofText = Annotation.define<boolean>();
 
+class CaretWidget extends WidgetType {
+  constructor(private readonly caret: Caret) {
+    super();
+  }
+
+  override eq({ caret }: CaretWidget): boolean {
+    return caret.name === this.caret.name && caret.color === this.caret.color;
+  }
+
+  toDOM(): HTMLElement {
+    return caretElement(this.caret);
+  }
+}
+
+function decorate(carets: readonly Caret[]): DecorationSet {
+  const ranges = carets.flatMap((caret) => {
+    const [from, to] = [Math.min(caret.anchor, caret.head), Math.max(caret.anchor, caret.head)];
+    const bar = Decoration.widget({ widget: new CaretWidget(caret), side: 1 }).range(caret.head);
+    return from === to ? [bar] : [bar, Decoration.mark({ attributes: { style: selectionStyle(caret) } }).range(from, to)];
+  });
+  return Decoration.set(ranges, true);
+}
+
 class Binding implements PluginValue {
-  readonly #mirror: Mirror;
-  readonly #stop: () => void;
-  /** Steps that the mirror has and the editor lacks. CodeMirror accepts no dispatch during an update. */
+  decorations = Decoration.none;
+  readonly #text: PlainText;
+  readonly #carets: Carets | undefined;
+  /** Steps that the text has and the editor lacks. CodeMirror accepts no dispatch during an update. */
   #late: Step[];
-  #isEnded = false;
+  #haveCaretsMoved = true;
+  readonly #pause = new Pause(() => this.view.composing, () => this.#told());
 
   constructor(
     private readonly view: EditorView,
-    text: Text,
+    text: Text | DocumentText,
+    { user, history }: BindOptions,
   ) {
-    this.#mirror = new Mirror(text, () => (this.#isEnded ? this.#mirror.take() : this.#told()));
-    this.#stop = text.subscribe(() => this.#told());
-    this.#late = between(view.state.doc.toString(), this.#mirror.shown);
-    if (this.#late.length > 0) queueMicrotask(() => this.#told());
+    this.#text = plainText(text, () => this.#told(), history);
+    const { editor, shown } = this.#text;
+    if (editor !== undefined && user !== undefined) {
+      const selection = () => (view.hasFocus ? ([view.state.selection.main.anchor, view.state.selection.main.head] as const) : undefined);
+      this.#carets = new Carets(editor, user, selection, () => {
+        this.#haveCaretsMoved = true;
+        this.#told();
+      });
+    }
+    this.#late = between(view.state.doc.toString(), shown);
+    queueMicrotask(() => this.#told());
   }
 
-  update({ docChanged, transactions, changes, state }: ViewUpdate): void {
-    if (!docChanged || transactions.some((transaction) => transaction.annotation(ofText))) return;
+  update({ docChanged, selectionSet, focusChanged, transactions, changes, state }: ViewUpdate): void {
+    if (docChanged || selectionSet || focusChanged) this.#carets?.moved();
+    if (transactions.some((transaction) => transaction.annotation(ofText))) {
+      this.decorations = decorate(this.#carets?.others() ?? []);
+      return;
+    }
+    if (!docChanged) return;
+    this.decorations = this.decorations.map(changes);
     const typed: Step[] = [];
     changes.iterChanges((from, to, at, _, inserted) => typed.push([at, to - from, inserted.toString()]));
-    const [ours, late] = cross(typed, this.#late);
+    const [ours, late] = this.#late.length === 0 ? [typed, []] : cross(typed, this.#late);
     try {
-      this.#late = [...late, ...this.#mirror.give(ours)];
+      this.#late = [...late, ...this.#text.give(ours)];
     } catch (error) {
       // The write failed: revert the editor, and report the error to the page.
-      this.#late = between(state.doc.toString(), this.#mirror.shown);
+      this.#late = between(state.doc.toString(), this.#text.shown);
       queueMicrotask(() => {
         throw error;
       });
@@ -44,28 +88,33 @@ class Binding implements PluginValue {
   }
 
   destroy(): void {
-    this.#isEnded = true;
-    this.#stop();
-    this.flush();
+    this.#pause.end();
+    this.#carets?.end();
+    this.#text.end();
   }
 
-  flush(): void {
-    this.#mirror.flush();
+  /** Runs undo or redo on the text, and puts the caret at the change. */
+  back(isUndo: boolean): void {
+    if (this.view.composing) return;
+    this.#told();
+    if (isUndo ? this.#text.undo() : this.#text.redo()) this.#told(true);
   }
 
-  /** Shows the changes of the shared text in the editor. */
-  #told(): void {
-    if (this.#isEnded) return;
-    const steps = [...this.#late, ...this.#mirror.take()];
-    this.#late = [];
-    if (steps.length === 0) return;
+  /** Shows the changes of the shared text in the editor. They wait while an input method is composing. */
+  #told(movesCaret = false): void {
+    if (this.#pause.holds()) return;
+    const steps = [...this.#late, ...this.#text.take()];
+    const last = steps.at(-1);
+    if (last === undefined && !(this.#haveCaretsMoved && this.#carets !== undefined)) return;
+    [this.#late, this.#haveCaretsMoved] = [[], false];
     let changes = ChangeSet.empty(this.view.state.doc.length);
     for (const [from, remove, insert] of steps) {
       changes = changes.compose(ChangeSet.of({ from, to: from + remove, insert }, changes.newLength));
     }
     // The text keeps the undo history, not the editor.
     const annotations = [ofText.of(true), Transaction.addToHistory.of(false), Transaction.remote.of(true)];
-    this.view.dispatch({ changes, annotations });
+    const caret = movesCaret && last !== undefined ? { selection: { anchor: last[0] + last[2].length }, scrollIntoView: true } : {};
+    this.view.dispatch({ changes, annotations, ...caret });
   }
 }
 
@@ -74,16 +123,15 @@ class Binding implements PluginValue {
  *
  * Undo reverts only local edits. Leave out CodeMirror's `history()`.
  */
-export function codemirror(text: Text): Extension {
-  const plugin = ViewPlugin.define((view) => new Binding(view, text));
-  const act = (run: () => boolean) => (view: EditorView) => {
-    view.plugin(plugin)?.flush();
-    run();
+export function codemirror(text: Text | DocumentText, options: BindOptions = {}): Extension {
+  const plugin = ViewPlugin.define((view) => new Binding(view, text, options), { decorations: (it) => it.decorations });
+  const back = (isUndo: boolean) => (view: EditorView) => {
+    view.plugin(plugin)?.back(isUndo);
     return true;
   };
   const keys = [
-    { key: "Mod-z", run: act(() => text.undo()), shift: act(() => text.redo()) },
-    { key: "Mod-y", run: act(() => text.redo()) },
+    { key: "Mod-z", run: back(true), shift: back(false) },
+    { key: "Mod-y", run: back(false) },
   ];
   return [plugin, Prec.high(keymap.of(keys))];
 }

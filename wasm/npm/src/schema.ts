@@ -1,8 +1,10 @@
 import { Counter, List, Log, LwwMap, OrSet, Register } from "./handles.js";
 import type { Owner } from "./handle.js";
 import type * as raw from "./glue.js";
+import { writing } from "./load.js";
 import type { Presence } from "./space.js";
 import { Table, type Step } from "./table.js";
+import { Text } from "./text/text.js";
 import type { Storable, Unstorable } from "./values.js";
 
 /** The arguments for opening a field. @internal */
@@ -33,6 +35,8 @@ const openRegister = <T>(...[space, owner, path, initial]: [...Place, initial?: 
   new Register(space.register(path), owner, path, initial as T);
 const openList = <T>(...[space, owner, path]: Place): List<T> => new List(space.list(path), owner, path);
 const openLog = <T>(...[space, owner, path]: Place): Log<T> => new Log(space.log(path), owner, path);
+const openText = (...[space, owner, path]: Place): Text => new Text(space.text(path), owner, path);
+const loadText = async (): Promise<void> => void (await writing());
 const openPresence = <T>(...[, owner]: Place): Presence<T> => owner.presence as Presence<T>;
 
 /** Takes the place of a field whose type cannot be stored, so that the schema does not compile. Use arrays and plain objects. */
@@ -96,6 +100,9 @@ export function log<T extends Storable>(): Field<Log<T>>;
 export function log(): unknown {
   return { open: openLog };
 }
+
+/** Declares a text that several people edit at once, with marks for rich text. */
+export const text = (): Field<Text> => ({ load: loadText, open: openText });
 
 export function presence<T extends Storable>(this: IfUnstorable<T>): CannotStore<Unstorable<T>>;
 /** Declares the presence of the space, with a type for what devices publish. The type is not checked at run time. */

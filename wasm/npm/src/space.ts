@@ -4,12 +4,12 @@ import type * as raw from "./glue.js";
 import { Changes } from "./glue.js";
 import { Collection } from "./handle.js";
 import type { Lives } from "./handles.js";
-import type { Keeping } from "./home.js";
+import type { Keeping, Said } from "./home.js";
 import { whole } from "./load.js";
 import { Source, type Readable } from "./readable.js";
 import { Members } from "./members.js";
 import type { Field, Handles, Schema } from "./schema.js";
-import { equal, type Storable } from "./values.js";
+import { copy, equal, isPlain, type Storable } from "./values.js";
 
 /** Another device that holds the space too. */
 export interface Peer {
@@ -130,6 +130,10 @@ export interface Here<T = unknown> {
 export class Presence<T = unknown> extends Source<readonly Here<T>[]> {
   /** Whether any presence has arrived since the space was opened. */
   #heard = false;
+  /** What the app has set in this tab. */
+  #own: Said;
+  /** The caret of the editor that has the focus, and that editor. */
+  #caret: { readonly of: object; readonly value: object } | undefined;
 
   /** @internal */
   constructor(
@@ -146,12 +150,37 @@ export class Presence<T = unknown> extends Source<readonly Here<T>[]> {
    * default, five minutes at most.
    */
   set(value: T & Storable, { ttl }: Lives = {}): void {
-    this.keeping.say([value, ttl]);
+    this.#say([value, ttl]);
+    this.#own = [copy(value), ttl];
   }
 
   /** Clears this tab's presence value. If another tab of this device has one, peers see that value. */
   clear(): void {
-    this.keeping.say(undefined);
+    this.#say(undefined);
+    this.#own = undefined;
+  }
+
+  /** Publishes or withdraws an editor's caret, as the field `caret` of the app's value. @internal */
+  caret(of: object, value: object | undefined): void {
+    if (value === undefined ? this.#caret?.of !== of : this.#caret?.of === of && equal(this.#caret.value, value)) return;
+    this.#caret = value && { of, value };
+    try {
+      this.#say(this.#own);
+    } catch {
+      // The database is closed.
+    }
+  }
+
+  #say(own: Said): void {
+    const [value, ttl] = own ?? [{}, undefined];
+    if (this.#caret !== undefined && typeof value === "object" && value !== null && isPlain(value)) {
+      try {
+        return this.keeping.say([{ ...value, caret: this.#caret.value }, ttl]);
+      } catch {
+        // The app's value alone may still fit.
+      }
+    }
+    this.keeping.say(own);
   }
 
   override changed(): void {
@@ -359,6 +388,11 @@ export class Space {
   /** Redoes the last undone transaction. Returns whether there was one. */
   redo(): boolean {
     return this.#after(this.#raw.redo());
+  }
+
+  /** Makes the next edit of a text begin a new undo step, even without a pause. */
+  endUndoStep(): void {
+    this.#raw.endUndoStep();
   }
 
   /** Returns the handles of a schema. Repeated calls, as from a component, get the same handles. @internal */

@@ -1,18 +1,30 @@
 /** Binds a text to a textarea, and keeps the caret in place during remote edits. */
-import type { Text } from "./document/index.js";
-import { Mirror } from "./document/mirror.js";
+import type { Text as DocumentText } from "./document/index.js";
 import { between, place, type Step } from "./document/steps.js";
+import { Carets } from "./editors/carets.js";
+import { Overlay } from "./editors/overlay.js";
+import { plainText, type BindOptions, type PlainText } from "./editors/plain.js";
+import type { Text } from "./text/text.js";
+
+export type { BindOptions };
 
 class Binding {
-  readonly #mirror: Mirror;
+  readonly #mirror: PlainText;
+  readonly #carets: Carets | undefined;
+  readonly #overlay: Overlay | undefined;
   #isComposing = false;
 
   constructor(
-    private readonly text: Text,
+    text: Text | DocumentText,
     private readonly element: HTMLTextAreaElement,
+    { user, history }: BindOptions,
   ) {
-    this.#mirror = new Mirror(text, () => this.#told());
-    if (element.value !== this.#mirror.shown) element.value = this.#mirror.shown;
+    this.#mirror = plainText(text, () => this.#told(), history);
+    const { editor, shown } = this.#mirror;
+    if (element.value !== shown) element.value = shown;
+    if (editor === undefined || user === undefined) return;
+    this.#overlay = new Overlay(element, () => (this.#isComposing ? undefined : this.#carets?.others()));
+    this.#carets = new Carets(editor, user, () => this.#selection(), () => this.#overlay?.draw());
   }
 
   /** Starts the binding, and returns a function that ends it. */
@@ -39,14 +51,28 @@ class Binding {
       if (key === "z") this.#back(event, !event.shiftKey);
       else if (key === "y") this.#back(event, false);
     });
-    const stop = this.text.subscribe(() => this.#told());
+    on("scroll", () => this.#overlay?.scroll());
+    // Browsers report a moved caret at the element or at the document.
+    const moved = (): void => void (this.#isComposing || this.#carets?.moved());
+    for (const name of ["focus", "blur", "input", "compositionend", "selectionchange"] as const) on(name, moved);
+    this.element.ownerDocument.addEventListener("selectionchange", moved, { signal: ended.signal });
     return () => {
-      stop();
+      if (ended.signal.aborted) return;
       ended.abort();
       this.#isComposing = false;
-      this.#typed();
-      this.#mirror.flush();
+      try {
+        this.#typed();
+      } finally {
+        for (const part of [this.#carets, this.#overlay, this.#mirror]) part?.end();
+      }
     };
+  }
+
+  /** The anchor and the head of the selection, while the element has the focus. */
+  #selection(): [number, number] | undefined {
+    const { selectionStart: start, selectionEnd: end, selectionDirection } = this.element;
+    if (!this.element.matches(":focus")) return undefined;
+    return selectionDirection === "backward" ? [end, start] : [start, end];
   }
 
   /** Writes the user's input to the text. */
@@ -70,6 +96,7 @@ class Binding {
     if (this.#isComposing) return;
     this.#typed();
     this.#show(this.#mirror.take());
+    this.#overlay?.draw();
   }
 
   #show(steps: readonly Step[]): void {
@@ -88,9 +115,8 @@ class Binding {
   #back(event: Event, isUndo: boolean): void {
     event.preventDefault();
     if (this.#isComposing) return;
-    this.#typed();
-    this.#mirror.flush();
-    if (!(isUndo ? this.text.undo() : this.text.redo())) return;
+    this.#told();
+    if (!(isUndo ? this.#mirror.undo() : this.#mirror.redo())) return;
     const steps = this.#mirror.take();
     this.#show(steps);
     const last = steps.at(-1);
@@ -104,6 +130,6 @@ class Binding {
  * The caret and the selection stay in place during remote edits, and input methods are not disturbed. Undo reverts only local
  * edits.
  */
-export function bindTextarea(text: Text, element: HTMLTextAreaElement): () => void {
-  return new Binding(text, element).begin();
+export function bindTextarea(text: Text | DocumentText, element: HTMLTextAreaElement, options: BindOptions = {}): () => void {
+  return new Binding(text, element, options).begin();
 }

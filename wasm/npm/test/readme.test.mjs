@@ -20,6 +20,7 @@ test("the README's samples run unchanged", async (t) => {
     `[ [ 't1', { done: true, title: 'Ship today' } ] ]\n`,
     `1 0\n`,
     `3 3 true\n`,
+    `13 15 14 **Good** morning 👋\n`,
     `Hello 👋 8 { notes: 'first', tasks: [ { done: true, title: 'Ship' } ] }\n13 Good morning 👋\n`,
     `{ name: 'Ada' }\n1 true equal\n`,
   ];

@@ -5,6 +5,7 @@ import { Held } from "./held.js";
 import { loadDocuments } from "./load.js";
 import type { Text } from "./text.js";
 
+export { copyText } from "./copy.js";
 export { Doc, type Edit, type Path, type Shape } from "./document.js";
 export { loadDocuments } from "./load.js";
 export { type Step } from "./steps.js";
@@ -16,5 +17,5 @@ const openText = (...place: Place): Text => openDoc(...place).text("text");
 /** Declares a document: nested data and texts. */
 export const doc = <T extends object>(): Field<Doc<T>> => ({ load: loadDocuments, open: openDoc });
 
-/** Declares a collaborative text. It is stored at the path `text` of a document. */
+/** Declares a text with history, at the path `text` of a document. The main entry has the native text, which is faster and smaller. */
 export const text = (): Field<Text> => ({ load: loadDocuments, open: openText });

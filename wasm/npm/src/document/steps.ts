@@ -105,6 +105,9 @@ function isWithin(text: string, at: number): boolean {
   return before >= 0xd800 && before < 0xdc00 && after >= 0xdc00 && after < 0xe000;
 }
 
+/** Units that are compared at once. Comparing strings is much faster than comparing their letters one by one. */
+const BLOCK = 1024;
+
 /**
  * Returns the single step from `before` to `after`. `caret`, a position in `after`, decides which of several equal letters is
  * new.
@@ -113,11 +116,14 @@ export function between(before: string, after: string, caret = after.length): St
   if (before === after) return [];
   const most = Math.min(before.length, after.length);
   const ends = (limit: number, from: number): number => {
+    const block = (text: string): string => text.slice(text.length - from - BLOCK, text.length - from);
+    while (from + BLOCK <= limit && block(before) === block(after)) from += BLOCK;
     while (from < limit && before[before.length - 1 - from] === after[after.length - 1 - from]) from += 1;
     return from;
   };
   let end = ends(Math.min(most, after.length - caret), 0);
   let start = 0;
+  while (start + BLOCK <= most - end && before.slice(start, start + BLOCK) === after.slice(start, start + BLOCK)) start += BLOCK;
   while (start < most - end && before[start] === after[start]) start += 1;
   end = ends(most - start, end);
   // Different characters may share one surrogate. Do not split the pair.
