@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use js_sys::{Array, Object};
 use rejoin::core::crdt::text::LoadedText;
-use rejoin::core::crdt::{TextView, View};
+use rejoin::core::crdt::TextView;
 use rejoin::core::row::DataError;
 use rejoin::{Grow, Space, TextAnchor, TextEditor, TextSpan, TextWriter, Unit, Value};
 use wasm_bindgen::prelude::wasm_bindgen;

@@ -27,8 +27,8 @@ const rich = (view) => ({
   text: () => `${view.state.doc.textBetween(0, view.state.doc.content.size, "\n", "\ufffc")}\n`,
   caret: () => offsetAt(view.state.doc, view.state.selection.head),
   select(from, to = from) {
-    const { doc, tr } = view.state;
     view.focus();
+    const { doc, tr } = view.state;
     view.dispatch(tr.setSelection(TextSelection.between(doc.resolve(positionAt(doc, from)), doc.resolve(positionAt(doc, to)))));
   },
   type: (letters) => view.dispatch(view.state.tr.insertText(letters)),
