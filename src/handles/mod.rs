@@ -64,7 +64,9 @@ pub use set::Set;
 pub use table::{
     Adopted, Duplicate, LiveQuery, Plan, RecordPage, RecordScan, ResultChange, Table, TableBatch, TableQuery,
 };
-pub(crate) use table::{adopted_version, is_adopted, mark_adopted};
+pub(crate) use table::is_adopted;
+#[cfg(not(target_family = "wasm"))]
+pub(crate) use table::{adopted_version, mark_adopted};
 pub use text::{Text, TextEditor, TextWriter, spans_to_html, spans_to_markdown, spans_to_plain};
 #[cfg(feature = "document")]
 pub use typing::{TextEdits, TextWatch};
