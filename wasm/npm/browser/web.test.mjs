@@ -122,7 +122,9 @@ test("an older board keeps its document until a user converts it, and two conver
     await convert(page);
     await page.waitForFunction("toast.textContent === 'The board is converted'");
   }
-  await bo.type("#note", "!");
+  await bo.focus("#note");
+  await bo.keyboard.press("End");
+  await bo.keyboard.type("!");
   for (const page of pages) await page.click("#offline");
   await notes("Gloves 🧤!");
   assert.deepEqual((await paths()).toSorted(), ["note", "note-layout", "note-text"]);

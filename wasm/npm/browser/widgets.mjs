@@ -32,18 +32,13 @@ const rich = (view) => ({
     view.dispatch(tr.setSelection(TextSelection.between(doc.resolve(positionAt(doc, from)), doc.resolve(positionAt(doc, to)))));
   },
   type: (letters) => view.dispatch(view.state.tr.insertText(letters)),
-  fill(text) {
-    const { schema, tr } = view.state;
-    view.dispatch(tr.insert(0, text.trim().split("\n").map((line) => schema.node("paragraph", null, schema.text(line)))));
-  },
 });
 
-/** Without a text, the editor is not bound. */
 const widgets = {
   textarea(body, options) {
     const element = document.body.appendChild(document.createElement("textarea"));
     element.style.cssText = "width: 500px; height: 200px; padding: 20px";
-    if (body !== undefined) bindTextarea(body, element, options);
+    bindTextarea(body, element, options);
     return {
       element,
       text: () => element.value,
@@ -52,25 +47,25 @@ const widgets = {
     };
   },
   codemirror(body, options) {
-    const view = new CodeView({ extensions: body === undefined ? [] : [codemirror(body, options)], parent: document.body });
+    const view = new CodeView({ extensions: [codemirror(body, options)], parent: document.body });
     return {
+      view,
       element: view.contentDOM,
       text: () => view.state.doc.toString(),
       caret: () => view.state.selection.main.head,
       select: (anchor, head) => (view.focus(), view.dispatch({ selection: { anchor, head } })),
       type: (letters) => view.dispatch(view.state.replaceSelection(letters)),
-      fill: (insert) => view.dispatch({ changes: { from: 0, insert } }),
     };
   },
   prosemirror(body, options) {
     const schema = new Schema({ nodes: addListNodes(basic.spec.nodes, "paragraph block*", "block"), marks: basic.spec.marks });
-    const plugins = [history(), keymap({ ...baseKeymap, "Mod-z": undo, "Mod-y": redo }), ...(body === undefined ? [] : [prosemirror(body, options)])];
+    const plugins = [history(), keymap({ ...baseKeymap, "Mod-z": undo, "Mod-y": redo }), prosemirror(body, options)];
     const view = new EditorView(document.body, { state: EditorState.create({ schema, plugins }), attributes: { style: "white-space: pre-wrap" } });
     return rich(view);
   },
   tiptap(body, options) {
     const element = document.body.appendChild(document.createElement("div"));
-    const editor = new Editor({ element, extensions: [StarterKit, Image, ...(body === undefined ? [] : [tiptap(body, options)])] });
+    const editor = new Editor({ element, extensions: [StarterKit, Image, tiptap(body, options)] });
     return { ...rich(editor.view), editor };
   },
 };

@@ -129,6 +129,15 @@ test("an editor keeps its positions until it catches up", async (t) => {
   assert.throws(() => editor.insert(0, "x"), { code: "CLOSED" });
 });
 
+// An editor that was opened right after a write missed deletions of the letters of that write.
+test("a new editor follows deletions of the latest letters", async (t) => {
+  const { body } = (await pair(t)).ada;
+  body.push("abc");
+  const editor = body.editor();
+  body.delete(1, 2);
+  assert.deepEqual(editor.catchUp().edits, [[1, 1, ""]]);
+});
+
 test("a paste of two megabytes arrives whole", async (t) => {
   const { ada, bo, settle } = await pair(t);
   const paste = "👋 paste\n".repeat(200_000);
