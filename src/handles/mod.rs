@@ -61,10 +61,10 @@ pub use queue::{Job, Queue};
 pub(crate) use register::newest;
 pub use register::{MultiRegister, Register};
 pub use set::Set;
+pub(crate) use table::is_adopted;
 pub use table::{
     Adopted, Duplicate, LiveQuery, Plan, RecordPage, RecordScan, ResultChange, Table, TableBatch, TableQuery,
 };
-pub(crate) use table::is_adopted;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use table::{adopted_version, mark_adopted};
 pub use text::{Text, TextEditor, TextWriter, spans_to_html, spans_to_markdown, spans_to_plain};

@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::ops::Range;
 
 use js_sys::{Array, Object};
-use rejoin::core::crdt::text::LoadedText;
 use rejoin::core::crdt::TextView;
+use rejoin::core::crdt::text::LoadedText;
 use rejoin::core::row::DataError;
 use rejoin::{Grow, Space, TextAnchor, TextEditor, TextSpan, TextWriter, Unit, Value};
 use wasm_bindgen::prelude::wasm_bindgen;
