@@ -67,6 +67,7 @@ test("editors in two browsers", async (t) => {
       await bo.evaluate("widget.select(0)");
       await bo.keyboard.type("🎈 ");
       await until(ada, "board.body.value.startsWith('🎈 ')");
+      assert.ok((await shown(ada)).startsWith(`${a}にほone`), "nothing moves under the input method");
       await keys.send("Input.imeSetComposition", { text: "にほん", selectionStart: 3, selectionEnd: 3 });
       await keys.send("Input.insertText", { text: "日本" });
       for (const page of pages) await shows(page, `🎈 ${composed}`);

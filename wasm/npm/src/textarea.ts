@@ -83,7 +83,7 @@ class Binding {
     const typed = between(this.#mirror.shown, value, selectionEnd);
     if (typed.length === 0) return;
     try {
-      this.#show(this.#mirror.give(typed));
+      this.#show(this.#mirror.give(typed, value));
     } catch (error) {
       // The write failed: revert the element, and report the error to the page.
       this.element.value = this.#mirror.shown;

@@ -21,8 +21,8 @@ export interface PlainText extends Undoable {
   readonly editor?: TextEditor;
   /** Returns the steps that other writers, or an undo, have made since the last call. */
   take(): Step[];
-  /** Writes steps that the user made on `shown`. Returns steps to be applied after them. */
-  give(typed: readonly Step[]): Step[];
+  /** Writes steps that the user made on `shown`. Returns steps to be applied after them. `result` saves a copy of the text. */
+  give(typed: readonly Step[], result?: string): Step[];
   /** Writes what is still pending, and stops the callbacks. */
   end(): void;
 }
@@ -62,9 +62,9 @@ class Native implements PlainText {
     return steps;
   }
 
-  give(typed: readonly Step[]): Step[] {
+  give(typed: readonly Step[], result = apply(this.shown, typed)): Step[] {
     const back = this.#write(typed);
-    this.shown = apply(this.shown, typed);
+    this.shown = result;
     this.#own?.edited(back);
     return [];
   }
