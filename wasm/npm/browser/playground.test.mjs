@@ -187,7 +187,7 @@ test("the page works by keyboard: all controls have names, and a moved step keep
     await until("A: a new step");
     await page.keyboard.type(`${step}\n`);
   }
-  await page.focus('[aria-label="A: two, earlier"]');
+  await (await page.waitForSelector('[aria-label="A: two, earlier"]')).focus();
   await page.keyboard.press("Enter");
   const steps = () => page.$$eval(".card.c .steps span", (all) => all.map((one) => one.textContent));
   await page.waitForFunction("document.querySelector('.card.c .steps span')?.textContent === 'two'");
