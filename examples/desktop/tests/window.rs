@@ -97,7 +97,7 @@ fn an_older_board_is_converted_only_after_a_warning() {
     for (answer, expected) in [("Keep it as it is", Layout::List), ("Convert for all devices", Layout::Table)]
     {
         ada.click("Convert this board…").expect("a button");
-        ada.read("Older versions of this app will no longer sync").expect("warned");
+        ada.read("Older versions of this app will no longer see").expect("warned");
         assert_eq!(ada.nameless(), Vec::<String>::new());
         ada.click(answer).expect("a button");
         ada.gone(answer).expect("closed");

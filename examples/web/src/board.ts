@@ -56,7 +56,7 @@ export const isConvertible = (board: Shared): boolean =>
   (layout(board) === list && board.cards.value.length > 0) || (!hasNativeNote(board) && board.note.length > 0);
 
 /**
- * Moves the cards to the table and the note to the native text, on all devices. Older versions then stop syncing the board.
+ * Moves the cards to the table and the note to the native text, on all devices. Older versions then miss changes of both.
  *
  * It clears the undo history: undoing it would hide the cards that other devices have added since.
  */

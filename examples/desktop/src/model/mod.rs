@@ -180,7 +180,7 @@ impl Model {
         Ok(space)
     }
 
-    /// Changes the board to the table layout and its note to a text, on all devices. Older versions then no longer sync it.
+    /// Changes the board to the table layout and its note to a text, on all devices. Older versions then miss changes.
     ///
     /// It clears this device's undo history: undoing it would hide the cards that other devices have added since.
     pub async fn convert(&self) -> Result<()> {

@@ -15,7 +15,7 @@ use document::DocumentNote;
 use text::TextNote;
 
 enum Storage {
-    Document(DocumentNote),
+    Document(Box<DocumentNote>),
     Text(Box<TextNote>),
 }
 
@@ -28,7 +28,7 @@ pub struct Note {
 impl Note {
     /// The note of a board; empty until the first [`Note::refresh`].
     pub fn new(space: &Space) -> Self {
-        Self { space: space.clone(), storage: Storage::Document(DocumentNote::new(space)) }
+        Self { space: space.clone(), storage: Storage::Document(Box::new(DocumentNote::new(space))) }
     }
 
     /// The displayed text.

@@ -253,7 +253,7 @@ fn show_convert(ui: &mut Ui, open: &Open, error: Option<&String>) -> Next {
     let words = "The cards move to a table and the note to a faster text, on all devices. Two people can then edit different fields of a card, and \
                  both changes stay.";
     title(ui, "Convert this board?", words);
-    let warning = "Older versions of this app will no longer sync this board. Update all devices first.";
+    let warning = "Older versions of this app will no longer see changes of cards and the note. Update all devices first.";
     ui.label(RichText::new(warning).color(Colors::of(ui).note));
     ui.label("You cannot undo the conversion, or your edits before it.");
     trouble(ui, error);
