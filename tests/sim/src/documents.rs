@@ -15,7 +15,7 @@ use crate::world::World;
 
 const TEXT: &str = "body";
 
-/// A word of the document or an edit of the [text](crate::texts), and the transaction that wrote it.
+/// A word of the document or an edit of the native text, and the transaction that wrote it.
 #[derive(Debug)]
 pub struct Word {
     author: usize,
