@@ -59,3 +59,26 @@ test("tabs that start at once share one space, and any tab can rename, leave and
   await third.evaluate(OPEN);
   await until(second, `${NAMES} === "board"`);
 });
+
+// A busy page runs the module's futures in later tasks. The owner's answer overtook the rename of the tab's own copy.
+test("a busy tab has the new name of a space when its rename resolves", async (t) => {
+  const { server, launch } = await set(t);
+  const browser = await launch();
+  const OPEN = "rejoin.open({ name: 'app' }).then(async (db) => void (globalThis.board = await (globalThis.db = db).spaceOrCreate('board', {})))";
+  const owner = await page(t, browser, server.url);
+  await owner.evaluate(OPEN);
+  const busy = await page(t, browser, server.url);
+  await busy.evaluate(OPEN);
+  await busy.evaluate(`{
+    let now = performance.now();
+    performance.now = () => (now += 9);
+    const post = MessagePort.prototype.postMessage;
+    MessagePort.prototype.postMessage = function (message) { setTimeout(() => post.call(this, message), 200); };
+  }`);
+  for (const name of ["plans", "ideas"]) {
+    assert.equal(await busy.evaluate(`db.rename(board, '${name}').then(() => board.$.name)`), name);
+  }
+  await owner.evaluate("db.rename(board, 'notes').then(() => db.rename(board, 'ideas'))");
+  await busy.evaluate("db.spaceOrCreate('other', {}).then((other) => db.rename(other, 'last'))");
+  assert.equal(await busy.evaluate("board.$.name"), "ideas");
+});

@@ -56,6 +56,8 @@ export class Tab implements Home {
   #questions = 0;
   /** Set while a deleted space closes. Messages wait for that, because the next one may bring the same space again. */
   #forgetting: Promise<void> | undefined;
+  /** The last rename of this tab's copies. A busy page runs it in a later task, so later messages may overtake it. */
+  #renaming: Promise<void> = Promise.resolve();
   /** The reject functions of pending waits for storage, each with its space. */
   readonly #waiting = new Map<(error: RejoinError) => void, string>();
   /** Spaces that this tab has and the owner lacks. */
@@ -148,6 +150,7 @@ export class Tab implements Home {
 
   async rename(id: string, name: string): Promise<void> {
     await this.#ask(["rename", id, name]);
+    await this.#renaming;
   }
 
   async leave(id: string): Promise<void> {
@@ -370,8 +373,13 @@ export class Tab implements Home {
 
   /** Takes over the name that a space has at the owner. */
   #follow(id: string, name: string): void {
-    const space = this.#spaces.get(id);
-    if (space !== undefined && space.name() !== name) this.node.rename(space, name).catch((error: unknown) => this.problem(error));
+    const rename = async (): Promise<void> => {
+      const space = this.#spaces.get(id);
+      if (this.#closed || space === undefined || space.name() === name) return;
+      await this.node.rename(space, name);
+      this.#news(id);
+    };
+    this.#renaming = this.#renaming.then(rename).catch((error: unknown) => this.problem(error));
   }
 
   /** Drops this tab's copy of a deleted space. */
