@@ -28,7 +28,7 @@
 #![cfg_attr(docsrs, feature(doc_cfg))]
 
 extern crate alloc;
-#[cfg(any(test, feature = "laws", feature = "document"))]
+#[cfg(any(test, feature = "laws", feature = "document", feature = "planted"))]
 extern crate std;
 
 pub mod boundary;

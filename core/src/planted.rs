@@ -116,3 +116,69 @@ impl Planted {
         true
     }
 }
+
+/// A rule of [texts](crate::crdt::text) that a test can disable. Texts have no configuration, so the choice holds for a thread.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum TextRule {
+    /// A session types on in its own run.
+    RunsContinue,
+    /// A later session of a device types on in the group of the earlier one.
+    SessionsJoinGroups,
+    /// Each session has its own id.
+    SessionsAreFresh,
+    /// A session ends when a copy of its machine has continued it.
+    OvertakenSessionsEnd,
+    /// A letter that one row lists and another deletes is deleted.
+    DeletionsWin,
+    /// A page keeps the ids of its deleted letters.
+    PagesKeepDeletions,
+    /// A compaction removes only entries that it has read.
+    CompactionIsCurrent,
+    /// A compaction replaces no more rows than a revocation can restore.
+    CompactionIsRestorable,
+    /// The letters of a `set` get places that follow from the change.
+    SetNamesRuns,
+    /// Such runs nest, so that consecutive ones stay together.
+    NamedRunsNest,
+    /// A deletion includes the hidden letters at its places.
+    HiddenLettersAreDeleted,
+    /// A hidden letter shows when the shown one is removed.
+    HiddenLettersReturn,
+    /// A mark beats the marks that its writer had seen.
+    LaterMarksWin,
+    /// A mark grows at the edges that its writer chose.
+    MarksGrow,
+    /// An edge keeps its rule when its letter is deleted.
+    EdgesOutliveLetters,
+    /// Letters that replace others get their marks.
+    ReplacementsKeepMarks,
+    /// What is left of a link does not grow into its removed part.
+    RemovedMarksStayRemoved,
+    /// Marks move with letters that are written again.
+    MarksFollowRewrites,
+}
+
+#[cfg(feature = "planted")]
+std::thread_local! {
+    static DISABLED: core::cell::Cell<Option<TextRule>> = const { core::cell::Cell::new(None) };
+}
+
+impl TextRule {
+    /// Runs `test` without this rule on this thread. Returns `None` if it panics.
+    #[cfg(feature = "planted")]
+    pub fn without<T>(self, test: impl FnOnce() -> T) -> Option<T> {
+        DISABLED.set(Some(self));
+        let result = std::panic::catch_unwind(core::panic::AssertUnwindSafe(test));
+        DISABLED.set(None);
+        result.ok()
+    }
+
+    #[inline]
+    pub(crate) fn is_kept(self) -> bool {
+        #[cfg(feature = "planted")]
+        return DISABLED.get() != Some(self);
+        #[cfg(not(feature = "planted"))]
+        true
+    }
+}

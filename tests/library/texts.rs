@@ -1,6 +1,7 @@
 //! Texts through the library: editors, undo, failed and large writes.
 
 use rejoin::{Error, Grant, Result, Space, TextEdit, Unit};
+use rejoin_core::planted::TextRule;
 
 use crate::{alone, equal, folder, node, refused};
 
@@ -146,5 +147,40 @@ async fn a_text_larger_than_a_transaction_is_written_changed_and_cleared() -> Re
     let rows = board.snapshot()?.rows().visit_rows(&mut |_, entries| bytes += entries[0].payload.len());
     rows.expect("read");
     assert!(body.is_empty()? && bytes < 1000, "{bytes} bytes are left");
+    Ok(())
+}
+
+/// Ada removes Bo, who does not know and edits all over her text. Returns whether Cy, who had his edits, has her text again.
+fn revoked_edits_leave_the_text_whole() -> Result<bool> {
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().expect("a runtime");
+    runtime.block_on(async {
+        let net = rejoin::testing::network(3).await?;
+        let boards = net.create_closed("board").await?;
+        let (ada, bo, cy) = (&boards[0], &boards[1], &boards[2]);
+        let large: String = (0..50_000).map(|line| format!("line {line:06}\n")).collect();
+        ada.text("body").set(&large).await?;
+        ada.text("body").compact().await?;
+        net.settle(&boards).await?;
+        net.isolate(0);
+        let members = ada.members().get()?;
+        ada.remove_member(&members.iter().find(|member| member.name == "1").expect("Bo").device).await?;
+        let edits = (0..1000).rev().map(|part| (part * 600..part * 600 + 150, "Bo"));
+        bo.text("body").edit(|text| text.replace_all(edits).and_then(|()| text.replace(0..0, "!"))).await?;
+        bo.text("body").compact().await?;
+        equal(bo, cy).await;
+        assert!(cy.text("body").get()?.starts_with("!Bo"));
+        net.heal(0, 2);
+        equal(ada, cy).await;
+        let is_whole = cy.text("body").get()? == large;
+        net.close().await.map(|()| is_whole)
+    })
+}
+
+/// A compaction replaced more pages than the log keeps for one delta. Its revocation then removed the letters of all users.
+#[test]
+fn a_revoked_compaction_of_a_large_text_loses_no_letter() -> Result<()> {
+    assert!(revoked_edits_leave_the_text_whole()?);
+    let without = TextRule::CompactionIsRestorable.without(revoked_edits_leave_the_text_whole);
+    assert!(!without.expect("no panic")?, "the test is too weak for its fault");
     Ok(())
 }

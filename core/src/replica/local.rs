@@ -14,7 +14,7 @@ use crate::clock::digest_of;
 use crate::codec::{self, BoundedVec};
 use crate::id::{Chain, Dot, ReplicaId, Signature};
 use crate::identity::signed_head;
-use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, REMOVED_ROWS};
+use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, KILLED_BYTES, REMOVED_ROWS};
 use crate::planted::Rule;
 use crate::replica::errors::WriteError;
 use crate::replica::pending::{LocalWrites, Pending};
@@ -23,7 +23,7 @@ use crate::replica::space::Space;
 use crate::replica::transaction::Transaction;
 use crate::row::{
     Act, DELTA_FIELDS, Delta, DeltaStart, Deps, Did, DotRuns, Entry, Kind, Name, Named, TEXT_MARK, Wrote,
-    chain_after, write_put,
+    chain_after, killed_bytes, write_put,
 };
 use crate::state::meta::Incarnation;
 use crate::state::published::Overwrite;
@@ -74,10 +74,13 @@ impl<S: Store> Space<S> {
         let reader = Reader { overlay: &self.overlay, wall_ms: now.wall_ms };
         let mut transaction = Transaction::new(reader, first, time, &mut self.local.staged);
         transaction.keeps_undo = self.undo.limit > 0;
+        transaction.is_revocable = self.permissions.writers.is_some();
         let result = write(&mut transaction);
         let Transaction { names, edits, .. } = transaction;
-        let result =
-            result.and_then(|result| Ok((result, self.apply_local(now, own, first, names, &edits)?)));
+        let result = result.and_then(|result| match self.amend(first, names) {
+            Some(()) => Ok((result, Some(first))),
+            None => Ok((result, self.apply_local(now, own, first, names, &edits)?)),
+        });
         if self.local.pending.is_none() {
             self.local = LocalWrites::default();
         }
@@ -90,6 +93,35 @@ impl<S: Store> Space<S> {
         let result = run(self);
         self.undo.limit = limit;
         result
+    }
+
+    /// A faster [`Space::apply_local`] for a transaction that only overwrites what the previous one has put into the pending delta.
+    #[inline]
+    fn amend(&mut self, dot: Dot, names: u64) -> Option<()> {
+        let LocalWrites { pending, staged, .. } = &mut self.local;
+        let is_plain =
+            staged.len() == 1 && names <= 1 && self.undo.limit == 0 && self.permissions.may_write();
+        let pending = pending.as_mut().filter(|_| is_plain)?;
+        let (key, staged) = staged.row_mut(0);
+        let added = key.as_bytes().len() + staged.payload.as_ref()?.len() + PUT_BYTES + KILL_BYTES;
+        let (offset, bytes) = (pending.offset(&dot)?, pending.bytes + added);
+        let size = Size {
+            puts: pending.puts + 1,
+            kills: pending.kills.len() + 1,
+            bytes,
+            dots: u64::from(offset) + 1,
+        };
+        if staged.is_dropped || !size.fits() {
+            return None;
+        }
+        let before = self.overlay.amend(key, dot, &mut staged.payload)?;
+        if let Some(kill) = pending.offset(&before).and_then(|before| pending.replaced(before)) {
+            pending.set_replaced(offset, kill);
+        }
+        pending.bytes = bytes;
+        self.heads.change(dot.replica).expect("the head exists since the delta was started").seq = dot.seq;
+        self.stats.writes += 1;
+        Some(())
     }
 
     /// Applies the staged rows. All checks and reads come first, so an error changes nothing.
@@ -185,10 +217,28 @@ impl<S: Store> Space<S> {
             bytes: pending.bytes + size.bytes,
             dots: first.seq - pending.first.seq + size.dots,
         };
-        if self.local.pending.as_ref().is_some_and(|pending| !together(pending).fits()) {
+        if self
+            .local
+            .pending
+            .as_ref()
+            .is_some_and(|pending| !together(pending).fits() || self.overflows(pending))
+        {
             self.seal_delta()?;
         }
         Ok(())
+    }
+
+    /// Whether the changes and the pending delta together kill more than the log keeps for a revocation, though each alone may not.
+    #[inline]
+    fn overflows(&self, pending: &Pending) -> bool {
+        let Some(before) = pending.killed.as_ref().map(Killed::bytes).filter(|bytes| *bytes > 0) else {
+            return false;
+        };
+        let entries = self.local.changes.iter().flat_map(|(number, row)| {
+            self.overlay.live(*row).iter().map(|entry| (self.local.staged.key(*number), entry))
+        });
+        let killed = entries.filter(|(_, entry)| pending.offset(&entry.dot).is_none());
+        before + killed.map(|(key, entry)| killed_bytes(key, &entry.payload)).sum::<usize>() > KILLED_BYTES
     }
 
     fn killed_dots(&self) -> Vec<Dot> {

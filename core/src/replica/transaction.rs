@@ -7,12 +7,14 @@ use core::ops::ControlFlow;
 use crate::clock::Timestamp;
 use crate::codec;
 use crate::id::{Dot, ReplicaId};
+use crate::limits::KILLED_BYTES;
 use crate::replica::errors::WriteError;
 use crate::replica::pending::Staged;
 use crate::replica::reader::Reader;
 use crate::row::expiry::is_expired;
 use crate::row::{
-    DataError, Did, Entry, Kind, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, scan_under,
+    DataError, Did, Entry, Kind, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, killed_bytes,
+    scan_under,
 };
 use crate::state::indexes::IndexSpec;
 use crate::state::recent::RecentRows;
@@ -35,6 +37,7 @@ pub struct Transaction<'a, S> {
     /// See [`WriteRows::note_edit`] and [`WriteRows::note_letters`].
     pub(super) edits: Vec<Option<Did>>,
     pub(super) keeps_undo: bool,
+    pub(super) is_revocable: bool,
 }
 
 impl<'a, S: Store> Transaction<'a, S> {
@@ -46,8 +49,8 @@ impl<'a, S: Store> Transaction<'a, S> {
         staged: &'a mut RowMap<Staged>,
     ) -> Self {
         staged.clear();
-        let (dropped, forces, recent, names, edits) = Default::default();
-        Self { reader, dot, time, staged, dropped, forces, recent, names, edits, keeps_undo: false }
+        let (dropped, forces, recent, names, edits, keeps_undo, is_revocable) = Default::default();
+        Self { reader, dot, time, staged, dropped, forces, recent, names, edits, keeps_undo, is_revocable }
     }
 
     /// The rows that changed last before this transaction, and those that it has written.
@@ -151,7 +154,7 @@ impl<S: Store> ReadRows for Transaction<'_, S> {
 
     #[inline]
     fn visit_changed(&self, state: u64, visit: &mut dyn FnMut(&RowKey)) -> bool {
-        self.staged.numbers().for_each(|number| visit(self.staged.key(number)));
+        self.staged.keys().for_each(&mut *visit);
         self.reader.visit_changed(state, visit)
     }
 
@@ -236,6 +239,19 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
     fn remove(&mut self, key: RowKey) -> Result<(), WriteError> {
         self.stage(key, None);
         Ok(())
+    }
+
+    fn restorable_bytes(&self) -> Result<usize, WriteError> {
+        if !self.is_revocable {
+            return Ok(usize::MAX);
+        }
+        let mut bytes = 0;
+        for key in self.staged.keys() {
+            self.reader.peek(key, &mut |live| {
+                live.iter().for_each(|entry| bytes += killed_bytes(key, &entry.payload))
+            })?;
+        }
+        Ok(KILLED_BYTES.saturating_sub(bytes))
     }
 
     fn note_edit(&mut self, typing: Option<RowKey>) {

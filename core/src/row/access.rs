@@ -155,6 +155,12 @@ pub trait WriteRows: ReadRows {
     /// Kills the live entries of the row. Does nothing if there are none.
     fn remove(&mut self, key: RowKey) -> Result<(), Self::Error>;
 
+    /// How many more bytes of entries the transaction may replace or remove, so that a revocation can restore them all. Each entry counts
+    /// with its key and 64 bytes more. Only a closed space has a limit.
+    fn restorable_bytes(&self) -> Result<usize, Self::Error> {
+        Ok(usize::MAX)
+    }
+
     /// Reports an edit of a document to the undo history, if there is one. `typing` names an edit of text; other edits
     /// cannot be undone.
     fn note_edit(&mut self, _typing: Option<RowKey>) {}
@@ -166,6 +172,11 @@ pub trait WriteRows: ReadRows {
 
     /// Reports letters of a text to the undo history. The element of `key` is 1 if they were inserted, and 0 if they were deleted.
     fn note_letters(&mut self, _key: RowKey, _letters: Payload) {}
+}
+
+/// What an entry counts for in [`WriteRows::restorable_bytes`]: an upper bound for its stored size.
+pub(crate) fn killed_bytes(key: &RowKey, payload: &[u8]) -> usize {
+    key.as_bytes().len() + payload.len() + 64
 }
 
 /// The writes of a transaction, and the number of fresh names that it used.

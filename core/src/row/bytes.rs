@@ -68,10 +68,12 @@ impl PartialEq for Bytes {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
-            // The unused bytes are zero, and whole arrays compare without a call.
+            // The unused bytes are zero, and parts of 16 bytes compare without a call.
             (Self::Inline { len, bytes }, Self::Inline { len: other_len, bytes: other }) => {
-                len == other_len && bytes == other
+                len == other_len
+                    && [0, 16, INLINE - 16].iter().all(|at| bytes[*at..at + 16] == other[*at..at + 16])
             }
+            (Self::Shared(bytes), Self::Shared(other)) if Arc::ptr_eq(bytes, other) => true,
             _ => **self == **other,
         }
     }

@@ -24,8 +24,8 @@ pub(crate) mod record;
 mod runs;
 pub(crate) mod stored;
 
-pub(crate) use access::scan_under;
 pub use access::{DataError, ReadRows, VisitRows, WriteRows, Writes};
+pub(crate) use access::{killed_bytes, scan_under};
 pub use act::Undone;
 pub(crate) use act::{Act, Did, Name, TEXT_MARK, Wrote};
 pub(crate) use bytes::Bytes;

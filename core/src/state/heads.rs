@@ -230,8 +230,11 @@ impl CurrentHeads {
         Self { heads: durable.clone(), changed: BTreeSet::new() }
     }
 
+    #[inline]
     pub(crate) fn change(&mut self, replica: ReplicaId) -> Option<&mut Head> {
-        self.changed.insert(replica);
+        if self.changed.last() != Some(&replica) {
+            self.changed.insert(replica);
+        }
         self.heads.0.get_mut(&replica)
     }
 

@@ -253,11 +253,10 @@ impl IndexSet {
         self.list.iter().find(|index| index.reach == Reach::All && index.spec == *spec)
     }
 
-    /// Whether a change of a row can affect an index. Most spaces have only the index of expiry times.
+    /// Whether an index may list a row with this payload. Most spaces have only the index of expiry times.
     #[inline]
-    pub(crate) fn may_list(&self, before: &[Entry], after: &[Entry]) -> bool {
-        let expires = |entries: &[Entry]| entries.iter().any(|entry| entry.payload.first() == Some(&MARK));
-        self.has_secondary || expires(before) || expires(after)
+    pub(crate) fn may_list(&self, payload: &[u8]) -> bool {
+        self.has_secondary || payload.first() == Some(&MARK)
     }
 
     /// Updates the indexes for a change of a row.

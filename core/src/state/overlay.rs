@@ -355,6 +355,23 @@ impl<S: Store> Overlay<S> {
         &self.open.rows[row].row
     }
 
+    /// A faster [`Overlay::replace_row`] for the newest row, if it holds only a pending entry and no index lists it.
+    ///
+    /// Takes the payload, and returns the dot that it replaces. Otherwise it changes nothing.
+    #[inline]
+    pub(crate) fn amend(&mut self, key: &RowKey, dot: Dot, payload: &mut Option<Payload>) -> Option<Dot> {
+        let number = self.open.rows.newest(key)?;
+        let [before] = self.live(number) else { return None };
+        let (replaced, offset) = (before.dot, self.pending.offset(&before.dot)?);
+        let payload =
+            payload.take_if(|new| !self.indexes.may_list(new) && !self.indexes.may_list(&before.payload))?;
+        self.pending.rows[offset] = DEAD;
+        self.pending.push(dot, number);
+        self.recent.push(key);
+        self.open.amend(number, dot, payload);
+        Some(replaced)
+    }
+
     /// Replaces all entries of a loaded row with a pending local entry, which has no hash yet, or with none.
     #[inline]
     pub(crate) fn replace_row(&mut self, number: u32, row: Row) {
@@ -432,7 +449,8 @@ impl<S: Store> Overlay<S> {
 
     #[inline]
     fn set_row(&mut self, number: u32, row: Row, is_unhashed: bool) {
-        if self.indexes.may_list(self.live(number), &row) {
+        let is_listed = |entries: &[Entry]| entries.iter().any(|entry| self.indexes.may_list(&entry.payload));
+        if is_listed(self.live(number)) || is_listed(&row) {
             let (key, before) = (self.open.rows.key(number).clone(), self.live(number).to_vec());
             self.indexes.update(&mut self.open, &key, &before, &row);
         }

@@ -13,7 +13,7 @@ use alloc::vec::Vec;
 use crate::codec;
 use crate::id::{DeviceKey, GrantTag, Nonce, RecordId, ReplicaId};
 use crate::limits::KILLED_BYTES;
-use crate::row::{Entry, Kind, RowKey};
+use crate::row::{Entry, Kind, RowKey, killed_bytes};
 use crate::store::StoreError;
 use crate::store::format::{KeyedEntry, damaged};
 
@@ -125,12 +125,16 @@ pub(crate) struct Killed {
     bytes: usize,
 }
 
-/// An upper bound for the stored size of an entry.
 fn size(key: &RowKey, entry: &Entry) -> usize {
-    key.as_bytes().len() + entry.payload.len() + 64
+    killed_bytes(key, &entry.payload)
 }
 
 impl Killed {
+    /// The size of all that was pushed, kept or not.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Adds an entry. If the delta kills too much, none of its entries are kept.
     pub(crate) fn push(&mut self, key: &RowKey, entry: &Entry) {
         self.bytes += size(key, entry);

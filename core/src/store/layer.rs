@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::stored::{row_bytes, write_row};
-use crate::row::{Entry, RowKey};
+use crate::row::{Entry, Payload, RowKey};
 use crate::store::Table;
 use crate::store::dot_map::DotMap;
 use crate::store::order::Position;
@@ -132,6 +132,16 @@ impl Layer {
     pub(crate) fn add_row(&mut self, missing: Position, key: &RowKey, row: Row) -> u32 {
         self.bytes += key.as_bytes().len() + row_bytes(&row);
         self.rows.insert(missing, key.clone(), Slot { row, origin: None, is_unhashed: false })
+    }
+
+    /// Gives the only entry of a row a later local dot, and another payload.
+    #[inline]
+    pub(crate) fn amend(&mut self, number: u32, dot: Dot, payload: Payload) {
+        let slot = &mut self.rows[number];
+        let Row::One(entry) = &mut slot.row else { unreachable!("the row has one entry") };
+        self.bytes = self.bytes + payload.len() - entry.payload.len();
+        (entry.dot, entry.payload, entry.hash) = (dot, payload, ContentHash([0; 16]));
+        (slot.origin, slot.is_unhashed) = (Some(Origin { author: dot.replica, local: true }), true);
     }
 
     #[inline]

@@ -199,8 +199,11 @@ impl Node {
 
     fn insert(&mut self, at: usize, added: u32, key_of: KeyOf<'_, '_>) {
         let key = key_of(added);
+        // Most transactions stage one row, so a prefix is chosen only for two.
         if self.cells.is_empty() {
-            self.prefix = key.into();
+            self.prefix = Bytes::default();
+        } else if let [only] = self.cells[..] {
+            self.set_prefix(&key[..common(key, key_of(number(only)))], key_of);
         } else if (at == 0 || at == self.cells.len()) && !key.starts_with(&self.prefix) {
             self.set_prefix(&key[..common(key, &self.prefix)], key_of);
         }

@@ -29,11 +29,17 @@ impl<V> RowMap<V> {
     /// The number of a row, or the position at which to insert it.
     #[inline]
     pub(crate) fn find(&self, key: &RowKey) -> Result<u32, Position> {
-        if let Some(Some(number)) = self.find_in_few(key) {
+        if let Some(number) = self.newest(key).or_else(|| self.find_in_few(key)?) {
             return Ok(number);
         }
         let found = self.order.find(key.as_bytes(), &|number| self.key(number).as_bytes());
         found.map(|position| self.order.number(position))
+    }
+
+    /// The number of the newest row, if it has this key. Typing and counting write one row again and again.
+    #[inline]
+    pub(crate) fn newest(&self, key: &RowKey) -> Option<u32> {
+        self.rows.last().filter(|row| row.0 == *key).and_then(|_| u32::try_from(self.rows.len() - 1).ok())
     }
 
     /// Searches a small map without its index. `None` for a larger map.
@@ -77,6 +83,11 @@ impl<V> RowMap<V> {
     pub(crate) fn clear(&mut self) {
         self.rows.clear();
         self.order.clear();
+    }
+
+    /// All keys, in the order of their insertion.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &RowKey> {
+        self.rows.iter().map(|row| &row.0)
     }
 
     /// The numbers of all rows, in key order.

@@ -38,6 +38,14 @@ impl TextWriter<'_, '_> {
         Ok(self.loaded.replace(self.rows, self.unit, range, text)?)
     }
 
+    /// Makes each replacement in turn. This is several times faster than [`TextWriter::replace`] for recorded typing.
+    pub fn replace_all<'t>(
+        &mut self,
+        edits: impl IntoIterator<Item = (Range<usize>, &'t str)>,
+    ) -> Result<()> {
+        Ok(self.loaded.replace_all(self.rows, self.unit, edits)?)
+    }
+
     /// See [`Text::set`].
     pub fn set(&mut self, text: &str) -> Result<()> {
         Ok(self.loaded.set(self.rows, text)?)

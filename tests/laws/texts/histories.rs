@@ -132,7 +132,7 @@ fn run(seed: u64, steps: usize, longest: usize) {
 }
 
 #[test]
-fn widgets_that_lag_show_every_live_letter_once_and_in_one_order() {
+pub(super) fn widgets_that_lag_show_every_live_letter_once_and_in_one_order() {
     (0..sample_or(150, 20_000)).for_each(|seed| run(seed, 120, 12));
 }
 
@@ -143,7 +143,7 @@ fn so_do_texts_of_several_pages() {
 
 /// With a row for each run, the row of the device that deleted less would bring the other letters back.
 #[test]
-fn letters_stay_deleted_when_another_device_has_copied_them_into_a_page() {
+pub(super) fn letters_stay_deleted_when_another_device_has_copied_them_into_a_page() {
     let [mut one, mut other] = Device::with("Hello world");
     one.replace(0..11, "");
     one.compact();
@@ -153,7 +153,7 @@ fn letters_stay_deleted_when_another_device_has_copied_them_into_a_page() {
 }
 
 #[test]
-fn a_machine_that_is_restored_with_its_memory_does_not_reuse_the_ids_that_it_receives() {
+pub(super) fn a_machine_that_is_restored_with_its_memory_does_not_reuse_the_ids_that_it_receives() {
     let [mut device] = Device::with("one");
     let mut restored = device.clone();
     device.replace(3..3, " two");

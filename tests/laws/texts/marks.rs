@@ -17,7 +17,7 @@ fn marked(device: &Device, name: &str) -> String {
 }
 
 #[test]
-fn bold_grows_at_its_end_and_a_link_does_not_also_for_concurrent_typing() {
+pub(super) fn bold_grows_at_its_end_and_a_link_does_not_also_for_concurrent_typing() {
     for (name, wanted) in [("bold", "the sFOMXE ran"), ("link", "the sFOMXe ran")] {
         let [mut one, mut other] = Device::with("the fox ran");
         one.mark(4..7, name, true);
@@ -30,7 +30,7 @@ fn bold_grows_at_its_end_and_a_link_does_not_also_for_concurrent_typing() {
 }
 
 #[test]
-fn an_edge_keeps_its_rule_when_the_letters_there_are_deleted() {
+pub(super) fn an_edge_keeps_its_rule_when_the_letters_there_are_deleted() {
     for (name, wanted) in [("bold", "the sFOE ran"), ("link", "the sFOe ran")] {
         let [mut device] = Device::with("the [fox] ran");
         device.mark(4..8, name, true);
@@ -43,7 +43,7 @@ fn an_edge_keeps_its_rule_when_the_letters_there_are_deleted() {
 }
 
 #[test]
-fn a_replacement_of_a_bold_word_is_bold() {
+pub(super) fn a_replacement_of_a_bold_word_is_bold() {
     let [mut device] = Device::with("the fox ran");
     device.mark(4..7, "bold", true);
     device.replace(4..7, "dog");
@@ -77,7 +77,7 @@ fn overlapping_marks_unite_and_a_mark_beats_those_that_it_has_seen() {
 }
 
 #[test]
-fn what_is_left_of_a_link_does_not_grow_into_the_removed_part() {
+pub(super) fn what_is_left_of_a_link_does_not_grow_into_the_removed_part() {
     let [mut device] = Device::with("abcdef");
     device.mark(0..6, "link", "x");
     device.mark(2..4, "link", Value::Null);
@@ -117,7 +117,7 @@ fn removed_marks_and_marks_around_nothing_leave_no_rows() {
 
 /// Devices take turns. The model keeps the marks of each letter, and adopts those of new letters at the edge of a mark.
 #[test]
-fn each_letter_keeps_the_last_value_that_was_set_on_it() {
+pub(super) fn each_letter_keeps_the_last_value_that_was_set_on_it() {
     for seed in 0..sample_or(150, 20_000) {
         let (mut random, mut devices) = (Random::new(seed), Device::with::<2>("0123456789"));
         let mut model: Vec<BTreeMap<String, Value>> = vec![BTreeMap::new(); 10];

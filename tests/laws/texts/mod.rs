@@ -1,9 +1,11 @@
 //! Texts against plain strings and naive models.
 
 mod histories;
+mod keys;
 mod laws;
 mod marks;
 mod places;
+mod planted;
 mod setting;
 
 use std::ops::Range;

@@ -7,7 +7,7 @@ use super::{Device, Random, meet};
 
 /// Each device writes a passage into one gap of a text with a history: forwards, backwards or in any order, with restarts.
 #[test]
-fn passages_that_are_typed_at_one_place_stay_whole() {
+pub(super) fn passages_that_are_typed_at_one_place_stay_whole() {
     for seed in 0..sample_or(1500, 200_000) {
         let mut random = Random::new(seed);
         let mut devices = [0, 1, 2].map(|number| Device::new(u128::from(seed) * 3 + number));
@@ -68,7 +68,7 @@ fn paths_do_not_grow_when_devices_append_or_prepend_in_turns() {
 
 /// Each insertion between the last two needs a deeper place.
 #[test]
-fn nesting_without_end_rewrites_letters_and_keeps_their_marks() {
+pub(super) fn nesting_without_end_rewrites_letters_and_keeps_their_marks() {
     for uses_set in [false, true] {
         let [mut device, mut reader] = Device::with("<>");
         let mut wanted = "<>".to_owned();

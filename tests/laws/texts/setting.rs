@@ -48,7 +48,7 @@ fn a_formatter_changes_only_what_it_must_in_a_long_text() {
 }
 
 #[test]
-fn the_same_starter_text_and_the_same_fix_count_once() {
+pub(super) fn the_same_starter_text_and_the_same_fix_count_once() {
     let [mut one, mut other] = Device::with("");
     one.set("Welcom to teh board");
     other.set("Welcom to teh board");
@@ -72,7 +72,7 @@ fn a_change_stays_if_only_one_of_its_two_writers_takes_it_back() {
 }
 
 #[test]
-fn lines_that_two_devices_append_with_set_stay_together() {
+pub(super) fn lines_that_two_devices_append_with_set_stay_together() {
     let [mut one, mut other] = Device::with("");
     one.set(".");
     other.merge(&one);
@@ -85,7 +85,7 @@ fn lines_that_two_devices_append_with_set_stay_together() {
 
 /// Devices choose among few texts, so that they often make the same change, and then edit parts of it.
 #[test]
-fn letters_that_share_places_converge_and_widgets_follow_them() {
+pub(super) fn letters_that_share_places_converge_and_widgets_follow_them() {
     for seed in 0..sample_or(300, 30_000) {
         let (mut random, mut devices) = (Random::new(seed), Device::with::<3>(""));
         for _ in 0..30 {

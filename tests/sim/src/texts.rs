@@ -29,6 +29,7 @@ pub(crate) fn write<W: WriteRows<Error = WriteError>>(
     match (draw.below(8), draw.pick(&words).cloned()) {
         (0 | 1, Some(word)) => {
             text.replace(tx, Unit::Bytes, word.clone(), "")?;
+            text.compact(tx)?;
             Ok(Some(format!("-{}", &shown[word])))
         }
         (2, Some(word)) => text.mark(tx, Unit::Bytes, word, "link", &true.into(), Grow::None).map(|()| None),
@@ -41,6 +42,10 @@ pub(crate) fn write<W: WriteRows<Error = WriteError>>(
                 let (at, letter) =
                     if is_forwards { (at + typed, typed) } else { (at, word.len() - 1 - typed) };
                 text.replace(tx, Unit::Bytes, at..at, &word[letter..=letter])?;
+            }
+            // A compaction copies the words that other machines are deleting.
+            if draw.chance(500) {
+                text.compact(tx)?;
             }
             Ok(Some(word))
         }

@@ -40,6 +40,12 @@ struct Cursor {
     names: Vec<Step>,
 }
 
+impl Cursor {
+    fn id(&self) -> Id {
+        Id::from(self.session) << 32 | wide(self.number) as Id
+    }
+}
+
 fn signed(number: i32) -> u64 {
     i64::from(number).cast_unsigned()
 }
@@ -61,6 +67,8 @@ pub(super) struct Encoder {
     last: (u64, i32, usize),
     /// Where the operations for the last deletion begin, and the cursor's session and number there.
     before_deletion: (usize, u64, i32),
+    /// The id of the first operation.
+    first: Id,
 }
 
 impl Encoder {
@@ -128,6 +136,9 @@ impl Encoder {
     #[inline]
     fn seek(&mut self, id: Id) {
         let (session, number) = split(id);
+        if self.operations.is_empty() {
+            self.first = id;
+        }
         if session != self.cursor.session {
             self.push(SESSION, difference(self.cursor.session, session));
             (self.cursor.session, self.cursor.number) = (session, 0);
@@ -212,7 +223,7 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
                 let count = i32::try_from(operation >> 2)
                     .ok()
                     .filter(|count| (1..=FAR - cursor.number).contains(count))?;
-                let id = Id::from(cursor.session) << 32 | wide(cursor.number) as Id;
+                let id = cursor.id();
                 if operation & 3 == DELETED {
                     facts.deleted.push(id..id + wide(count) as Id);
                 } else if operation & 3 == LETTERS {
@@ -275,10 +286,13 @@ pub(super) fn decode_place(bytes: &[u8]) -> Option<Place> {
 /// The size at which a row is full.
 pub(super) const ROW_BYTES: usize = 4096;
 
+/// A written row, and the range from its first to its last id if it was written in the order of ids.
+pub(super) type Encoded = (Payload, Range<Id>);
+
 /// Writes facts into as many rows as they need.
 #[derive(Clone, Debug, Default)]
 pub(super) struct RowWriter {
-    pub(super) full: Vec<Payload>,
+    pub(super) full: Vec<Encoded>,
     pub(super) open: Encoder,
 }
 
@@ -304,11 +318,12 @@ impl RowWriter {
     /// Ends the open row.
     pub(super) fn cut(&mut self) {
         if self.open.len() > 0 {
-            self.full.push(core::mem::take(&mut self.open).payload());
+            let mut row = core::mem::take(&mut self.open);
+            self.full.push((row.payload(), row.first..row.cursor.id()));
         }
     }
 
-    pub(super) fn finish(mut self) -> Vec<Payload> {
+    pub(super) fn finish(mut self) -> Vec<Encoded> {
         self.cut();
         self.full
     }

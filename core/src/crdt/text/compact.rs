@@ -6,17 +6,18 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::codec::{ROW_BYTES, RowWriter, decode};
+use super::codec::{Encoded, ROW_BYTES, RowWriter, decode};
 use super::loaded::{Held, LoadedText};
 use super::piece::{Facts, Id, overlapping, united};
 use super::rope::Unit;
 use super::session::Class;
-use crate::row::{Payload, RowKey, WriteRows};
+use crate::planted::TextRule;
+use crate::row::{RowKey, WriteRows};
 
 /// More notes, or more bytes of them, make a compaction due.
 const NOTES: usize = 64;
 const NOTE_BYTES: usize = 32 * 1024;
-/// Most bytes of notes and of pages that one compaction reads. A closed space keeps 256 KiB of each delta's replaced rows.
+/// Most bytes of notes and of pages that one compaction reads.
 const MOST_NOTES: usize = 320 * 1024;
 const MOST_PAGES: usize = 192 * 1024;
 
@@ -36,12 +37,18 @@ impl LoadedText {
     }
 
     pub(super) fn compact_some<W: WriteRows>(&mut self, rows: &mut W) -> Result<bool, W::Error> {
+        // These rows hold the letters of other users, which must return if this write is revoked. Half is left for other writes.
+        let room = if TextRule::CompactionIsRestorable.is_kept() {
+            rows.restorable_bytes()? / 2
+        } else {
+            usize::MAX
+        };
         // Removing a row also removes entries that this text has not read.
-        if !self.is_current(rows)? {
+        if room < NOTE_BYTES || (!self.is_current(rows)? && TextRule::CompactionIsCurrent.is_kept()) {
             return Ok(false);
         }
         self.close_note();
-        let (old, pages, notes, has_more) = self.plan_compaction();
+        let (old, pages, notes, has_more) = self.plan_compaction(room / 2);
         for key in old {
             self.rows.remove(&key);
             self.unsure.push(key.clone());
@@ -55,12 +62,15 @@ impl LoadedText {
     }
 
     /// The rows to remove, the pages and notes that replace them, and whether work is left.
-    fn plan_compaction(&self) -> (Vec<RowKey>, Vec<Payload>, Vec<Payload>, bool) {
+    ///
+    /// It reads about `most` bytes of each class, or fewer.
+    fn plan_compaction(&self, most: usize) -> (Vec<RowKey>, Vec<Encoded>, Vec<Encoded>, bool) {
         let of = |class| {
             self.rows.iter().filter(move |(key, held)| held.is_sound && Class::of(key) == Some(class))
         };
-        let (mut facts, mut old, mut has_more) = (Facts::default(), Vec::new(), false);
-        let mut room = MOST_NOTES;
+        let mut facts = Facts::for_bytes(self.len(Unit::Bytes).min(MOST_PAGES) + self.note.closed.1);
+        let (mut old, mut has_more) = (Vec::new(), false);
+        let mut room = MOST_NOTES.min(most);
         for (key, held) in of(Class::Note) {
             has_more |= !take((key, held), &mut room, &mut old, &mut facts);
         }
@@ -79,7 +89,7 @@ impl LoadedText {
             })
             .collect();
         // The ids of the pages that stay.
-        let (mut kept, mut room) = (Vec::new(), MOST_PAGES);
+        let (mut kept, mut room) = (Vec::new(), MOST_PAGES.min(most));
         for (number, page) in pages.iter().enumerate() {
             let is_near = is_due[number.saturating_sub(1)..pages.len().min(number + 2)].contains(&true);
             let is_wanted = is_due[number] || (is_near && page.1.bytes() < ROW_BYTES / 2);
@@ -88,9 +98,12 @@ impl LoadedText {
                 kept.push(share(number));
             }
         }
-        let (facts, kept) = (facts.summed(), united(kept));
-        let notes = encode(&facts.select(&kept, true), &[]);
-        (old, encode(&facts.select(&kept, false), &kept), notes, has_more)
+        let (mut facts, kept) = (facts.summed(), united(kept));
+        if !TextRule::PagesKeepDeletions.is_kept() {
+            facts.deleted.clear();
+        }
+        let notes = encode(&facts.inside(&kept), &[]);
+        (old, encode(&facts.outside(&kept), &kept), notes, has_more)
     }
 }
 
@@ -104,15 +117,14 @@ fn take<'a>(
     if *room == 0 {
         return false;
     }
-    // A small row counts as more, so that one transaction removes a limited number.
-    *room = room.saturating_sub(held.bytes().max(64));
+    *room = room.saturating_sub(held.weight(key));
     old.push(key.clone());
     held.payloads.iter().for_each(|payload| _ = decode(payload, facts));
     true
 }
 
 /// Writes a sum in the order of its ids. No row reaches across one of `gaps`.
-fn encode(facts: &Facts<'_>, mut gaps: &[Range<Id>]) -> Vec<Payload> {
+fn encode(facts: &Facts<'_>, mut gaps: &[Range<Id>]) -> Vec<Encoded> {
     let (mut writer, mut letters, mut deleted) =
         (RowWriter::default(), &facts.letters[..], &facts.deleted[..]);
     while !letters.is_empty() || !deleted.is_empty() {

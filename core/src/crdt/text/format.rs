@@ -13,6 +13,7 @@ use super::place::Step;
 use super::rope::Unit;
 use super::session::Class;
 use super::wrong;
+use crate::planted::TextRule;
 use crate::row::{RowKey, WriteRows};
 use crate::value::Value;
 
@@ -46,12 +47,17 @@ impl LoadedText {
             return Ok(());
         }
         // What is left of a link must not grow into the range that is removed from it.
-        let grow = if *value == Value::Null && grow == Grow::None { Grow::Both } else { grow };
+        let grow = match (value, grow) {
+            (Value::Null, Grow::None) if TextRule::RemovedMarksStayRemoved.is_kept() => Grow::Both,
+            _ if TextRule::MarksGrow.is_kept() => grow,
+            _ => Grow::None,
+        };
         let edges = [
             TextAnchor::new(rope, from, matches!(grow, Grow::Before | Grow::Both)),
             TextAnchor::new(rope, end, matches!(grow, Grow::None | Grow::Before)),
         ];
-        let order = self.marks.all.iter().map(|(_, mark)| mark.order.saturating_add(1)).max().unwrap_or(0);
+        let order = self.marks.all.iter().map(|(_, mark)| mark.order.saturating_add(1)).max();
+        let order = order.filter(|_| TextRule::LaterMarksWin.is_kept()).unwrap_or(0);
         let new = Mark { order, name: name.into(), value: value.clone(), edges };
         let (payload, bytes) = (new.encode()?, new.range(rope));
         let (mut changed, mut is_needed) = (Changed::new(), *value != Value::Null);
@@ -124,7 +130,13 @@ impl LoadedText {
         let is_empty = |(_, mark): &(RowKey, Mark)| mark.edges[0].find(rope) >= mark.edges[1].find(rope);
         let empty =
             self.marks.all.chunk_by(|one, other| one.0 == other.0).filter(|row| row.iter().all(is_empty));
-        let changed = empty.take(REMOVED_MARKS).map(|row| (row[0].0.clone(), Vec::new())).collect();
+        let mut room = rows.restorable_bytes()? / 2;
+        let fits = |key: &&RowKey| {
+            room = room.saturating_sub(self.rows.get(*key).map_or(0, |held| held.weight(key)));
+            room > 0
+        };
+        let keys = empty.take(REMOVED_MARKS).map(|row| &row[0].0).take_while(fits);
+        let changed = keys.map(|key| (key.clone(), Vec::new())).collect();
         self.put_marks(rows, changed)
     }
 

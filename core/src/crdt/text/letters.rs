@@ -9,6 +9,8 @@ use alloc::vec::Vec;
 use super::piece::{Piece, wide};
 use super::place::Place;
 use super::rope::{Pos, Rope, Size, Unit};
+use super::walk::in_order;
+use crate::planted::TextRule;
 
 /// One step from an earlier text to a later one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -74,48 +76,36 @@ fn owned(piece: &Piece<&str>) -> Piece<String> {
 
 impl Letters {
     /// Removes letters and adds others. Each must have been added, or not, before.
-    pub(super) fn change(
+    pub(super) fn change<'a>(
         &mut self,
-        mut removed: Vec<Piece<&str>>,
-        mut added: Vec<Piece<&str>>,
+        removed: &[Piece<&'a str>],
+        added: &[Piece<&'a str>],
         mut report: Reporting<'_>,
     ) {
-        let order = |one: &Piece<&str>, other: &Piece<&str>| one.place.at().cmp(&other.place.at());
-        removed.sort_by(order);
-        added.sort_by(order);
         if self.shown.size() == Size::default() {
             return self.fill(added, report);
         }
         // In the order of the text, so that edits join.
-        let mut added = added.into_iter().peekable();
-        for piece in &removed {
+        let [removed, added] = [removed, added].map(|pieces| {
+            let mut parts = Vec::with_capacity(pieces.len());
+            let twins = in_order(pieces, &mut |part| parts.push(part));
+            parts.into_iter().chain(twins)
+        });
+        let mut added = added.peekable();
+        for piece in removed {
             while let Some(new) = added.next_if(|new| new.place.at() < piece.place.at()) {
                 self.add(0, new, report.as_deref_mut());
             }
-            self.remove(piece, report.as_deref_mut());
+            self.remove(&piece, report.as_deref_mut());
         }
         added.for_each(|new| self.add(0, new, report.as_deref_mut()));
     }
 
-    /// Fills an empty text with pieces that are sorted by their first place.
-    fn fill(&mut self, pieces: Vec<Piece<&str>>, report: Reporting<'_>) {
-        // The pieces that others interrupt, from the outermost.
-        let (mut open, mut twins): (Vec<Piece<&str>>, Vec<_>) = Default::default();
-        for piece in pieces {
-            while let Some(mut outer) = open.pop() {
-                let before = piece.place.at().index_in(&outer.place.run).saturating_sub(outer.place.index);
-                if before < outer.count {
-                    self.shown.push(outer.take(before.max(0)));
-                    open.push(outer);
-                    break;
-                }
-                self.shown.push(outer);
-            }
-            let is_twin = open.last().is_some_and(|outer| outer.place == piece.place);
-            if is_twin { twins.push(piece) } else { open.push(piece) }
+    /// Fills an empty text.
+    fn fill(&mut self, pieces: &[Piece<&str>], report: Reporting<'_>) {
+        for twin in in_order(pieces, &mut |part| self.shown.push(part)) {
+            self.add(0, twin, None);
         }
-        open.into_iter().rev().for_each(|piece| self.shown.push(piece));
-        twins.into_iter().for_each(|piece| self.add(0, piece, None));
         if let Some(report) = report {
             report.add(Size::default(), "", &self.shown.slice(Pos::default(), self.shown.end()));
         }
@@ -183,7 +173,9 @@ impl Letters {
                 let place = held.place;
                 rope.remove(pos, count);
                 for twin in self.take_hidden(level, &place, count) {
-                    self.add(level, twin.borrowed(), report.as_deref_mut());
+                    if TextRule::HiddenLettersReturn.is_kept() {
+                        self.add(level, twin.borrowed(), report.as_deref_mut());
+                    }
                 }
             }
         }
@@ -200,6 +192,11 @@ impl Letters {
             }
         }
         taken
+    }
+
+    #[inline]
+    pub(super) const fn has_hidden(&self) -> bool {
+        !self.hidden.is_empty()
     }
 
     pub(super) fn memory(&self) -> usize {

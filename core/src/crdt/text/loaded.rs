@@ -13,12 +13,13 @@ use core::ops::{ControlFlow, Range};
 use super::codec::decode;
 use super::letters::{Letters, Report, TextEdit};
 use super::marks::{Marks, TextAnchor, TextSpan};
-use super::piece::{Facts, Id, overlapping, select, unchanged, united};
+use super::piece::{Facts, Id, outside, overlapping, unchanged, united};
 use super::rope::{Pos, Unit};
 use super::session::{Class, Session};
-use super::write::OpenNote;
+use super::write::{Caret, OpenNote};
 use super::{TextView, wrong};
-use crate::row::{DataError, Entry, Payload, ReadRows, RowKey};
+use crate::planted::TextRule;
+use crate::row::{DataError, Entry, Payload, ReadRows, RowKey, killed_bytes};
 
 /// What has changed in a text.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,13 +38,18 @@ pub(super) struct Held {
     pub(super) extent: Range<Id>,
     /// Whether it is a page or note in which every entry is valid. Only such rows are compacted.
     pub(super) is_sound: bool,
-    /// How many ids it deletes.
+    /// How many ids a note deletes.
     pub(super) deletes: u64,
 }
 
 impl Held {
     pub(super) fn bytes(&self) -> usize {
         self.payloads.iter().map(|payload| payload.len()).sum()
+    }
+
+    /// What the removal of its row counts for in [`restorable_bytes`](crate::row::WriteRows::restorable_bytes).
+    pub(super) fn weight(&self, key: &RowKey) -> usize {
+        self.payloads.iter().map(|payload| killed_bytes(key, payload)).sum()
     }
 
     /// Describes a page or note, and adds its facts to others.
@@ -82,6 +88,8 @@ pub struct LoadedText {
     pub(super) salt: u64,
     pub(super) session: Option<Session>,
     pub(super) note: OpenNote,
+    /// Valid until the letters, the marks or the session change in another way than by typing there.
+    pub(super) caret: Option<Caret>,
 }
 
 impl fmt::Display for LoadedText {
@@ -94,8 +102,8 @@ impl fmt::Display for LoadedText {
 impl LoadedText {
     /// An empty text that has not read its rows yet. Texts that outlive a transaction on one device need different salts.
     pub fn new(view: TextView, salt: u64) -> Self {
-        let (letters, marks, rows, state, unsure, session, note) = Default::default();
-        Self { view, letters, marks, rows, state, unsure, salt, session, note }
+        let (letters, marks, rows, state, unsure, session, note, caret) = Default::default();
+        Self { view, letters, marks, rows, state, unsure, salt, session, note, caret }
     }
 
     /// A copy for another editor.
@@ -255,8 +263,10 @@ impl LoadedText {
             }
         };
         if is_known {
-            unsure.sort();
-            unsure.dedup();
+            if unsure.len() > 1 {
+                unsure.sort();
+                unsure.dedup();
+            }
             unsure.iter().try_for_each(|key| rows.peek(key, &mut |entries| compare(key, entries)))?;
             return Ok(changed);
         }
@@ -277,30 +287,33 @@ impl LoadedText {
     /// Applies changed rows. Returns whether marks are among them.
     fn absorb(&mut self, mut changed: Changed, report: Option<&mut Report>) -> bool {
         self.close_note();
+        self.caret = None;
         changed.retain(|(key, _)| Class::of(key).is_some());
         let letters =
             changed.split_off(changed.partition_point(|(key, _)| Class::of(key) == Some(Class::Mark)));
         self.hold_marks(&changed);
-        let mut new = Facts::default();
+        let mut new =
+            Facts::for_bytes(letters.iter().flat_map(|row| &row.1).map(|payload| payload.len()).sum());
         let held: Vec<Held> = letters.iter().map(|(_, payloads)| Held::read(payloads, &mut new)).collect();
         self.session.take_if(|session| {
-            session.is_overtaken(&changed, [].into_iter()) || session.is_overtaken(&letters, new.ids())
+            (session.is_overtaken(&changed, [].into_iter()) || session.is_overtaken(&letters, new.ids()))
+                && TextRule::OvertakenSessionsEnd.is_kept()
         });
         let gone: Vec<Held> = letters.iter().filter_map(|(key, _)| self.rows.remove(key)).collect();
         if gone.is_empty() && self.rows.values().all(|held| held.extent.is_empty()) {
-            self.letters.change(Vec::new(), new.summed().letters, report);
+            self.letters.change(&[], &new.summed().letters, report);
         } else {
             let mut old = facts_of(gone.iter());
             let ids = united(old.ids().chain(new.ids()).collect());
             let others = self.rows.values().filter(|held| !overlapping(&ids, &held.extent).is_empty());
-            let others = facts_of(others).select(&ids, true);
+            let others = facts_of(others).inside(&ids);
             for facts in [&mut old, &mut new] {
                 facts.letters.extend_from_slice(&others.letters);
                 facts.deleted.extend_from_slice(&others.deleted);
             }
             let [old, new] = [old, new].map(|facts| facts.summed().letters);
             let same = unchanged(&old, &new);
-            self.letters.change(select(old, &same, false), select(new, &same, false), report);
+            self.letters.change(&outside(old, &same), &outside(new, &same), report);
         }
         for ((key, _), held) in letters.iter().zip(held).filter(|(_, held)| !held.payloads.is_empty()) {
             self.rows.insert(key.clone(), held);
@@ -320,6 +333,7 @@ impl LoadedText {
         }
         if !changed.is_empty() {
             self.marks.set(changed);
+            self.caret = None;
         }
     }
 }

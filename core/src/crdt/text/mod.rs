@@ -18,8 +18,9 @@
 //! |---|---|
 //! | `place` | the order of letters, and new places that keep concurrent typing apart |
 //! | `piece`, `codec` | the facts in a row, their sum, and their bytes |
-//! | `rope`, `letters` | the letters in memory; letters that share a place show once |
+//! | `rope`, `letters`, `walk` | the letters in memory, in their order; letters that share a place show once |
 //! | `marks` | anchors and marks |
+//! | `keys` | consecutive keys as one edit |
 //! | `loaded`, `write`, `set`, `compact`, `format`, `undo` | a [`LoadedText`]: it follows the rows, and writes them |
 //!
 //! Concurrent cases:
@@ -35,6 +36,7 @@ mod codec;
 mod compact;
 mod diff;
 mod format;
+mod keys;
 mod letters;
 mod loaded;
 mod marks;
@@ -44,6 +46,7 @@ mod rope;
 mod session;
 mod set;
 mod undo;
+mod walk;
 mod write;
 
 use alloc::string::{String, ToString};

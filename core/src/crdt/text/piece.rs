@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::place::{At, Place, is_same};
+use crate::planted::TextRule;
 
 /// Identifies a letter: its session, then its number in the lowest 32 bits.
 pub(super) type Id = u128;
@@ -87,9 +88,15 @@ impl<'a> Piece<&'a str> {
     }
 
     fn part(&self, ids: &Range<Id>) -> Piece<&'a str> {
-        let mut rest = self.clone();
-        rest.take(narrow(ids.start - self.id));
-        rest.take(narrow(ids.end - ids.start))
+        let (skip, count) = (narrow(ids.start - self.id), narrow(ids.end - ids.start));
+        let rest = &self.text[byte_of(self.text, wide(self.count), wide(skip))..];
+        let text = &rest[..byte_of(rest, wide(self.count - skip), wide(count))];
+        Piece {
+            id: ids.start,
+            place: Place { run: self.place.run.clone(), index: self.place.index + skip },
+            count,
+            text,
+        }
     }
 }
 
@@ -132,21 +139,27 @@ fn cut(ids: Range<Id>, ranges: &[Range<Id>], is_inside: bool, visit: &mut dyn Fn
     }
 }
 
-/// The letters whose ids lie inside of the [united] ranges, or else those outside.
-pub(super) fn select<'a>(
-    letters: Vec<Piece<&'a str>>,
-    ranges: &[Range<Id>],
-    is_inside: bool,
-) -> Vec<Piece<&'a str>> {
-    let mut selected = Vec::with_capacity(letters.len());
+/// The letters whose ids lie outside of the [united] ranges.
+pub(super) fn outside<'a>(letters: Vec<Piece<&'a str>>, ranges: &[Range<Id>]) -> Vec<Piece<&'a str>> {
+    if ranges.is_empty() {
+        return letters;
+    }
+    let (mut kept, mut next) = (Vec::with_capacity(letters.len() + letters.len().min(ranges.len())), 0);
     for piece in letters {
-        if !is_inside && overlapping(ranges, &piece.ids()).is_empty() {
-            selected.push(piece);
+        // The first range that ends after the piece begins. For sorted letters it is near the previous one.
+        let is_passed = |range: &Range<Id>| range.end <= piece.id;
+        next += ranges[next..].iter().take(4).take_while(|range| is_passed(range)).count();
+        if ranges.get(next).is_some_and(is_passed) || !ranges[..next].last().is_none_or(is_passed) {
+            next = ranges.partition_point(is_passed);
+        }
+        let count = ranges[next..].iter().take_while(|range| range.start < piece.ids().end).count();
+        if count == 0 {
+            kept.push(piece);
         } else {
-            cut(piece.ids(), ranges, is_inside, &mut |part| selected.push(piece.part(&part)));
+            cut(piece.ids(), &ranges[next..next + count], false, &mut |part| kept.push(piece.part(&part)));
         }
     }
-    selected
+    kept
 }
 
 /// The ids that are the same letters at the same places in two [sums](Facts::summed).
@@ -188,6 +201,12 @@ fn once(pieces: Vec<Piece<&str>>) -> Vec<Piece<&str>> {
 }
 
 impl Facts<'_> {
+    /// No facts yet, with room for those that rows of this size usually state.
+    pub(super) fn for_bytes(bytes: usize) -> Self {
+        let count = (bytes / 16).min(1 << 15);
+        Self { letters: Vec::with_capacity(count), deleted: Vec::with_capacity(count / 2) }
+    }
+
     /// The live letters and the deleted ids, each once and sorted by id.
     pub(super) fn summed(mut self) -> Self {
         self.letters.sort_by_key(|piece| piece.id);
@@ -195,16 +214,30 @@ impl Facts<'_> {
             self.letters = once(self.letters);
         }
         let deleted = united(self.deleted);
-        Self { letters: select(self.letters, &deleted, false), deleted }
+        let removed = if TextRule::DeletionsWin.is_kept() { &deleted[..] } else { &[] };
+        Self { letters: outside(self.letters, removed), deleted }
     }
 
-    /// The facts about the ids inside of the [united] ranges, or else about those outside.
-    pub(super) fn select(&self, ranges: &[Range<Id>], is_inside: bool) -> Self {
-        let mut deleted = Vec::new();
+    /// The facts about the ids inside of the [united] ranges.
+    pub(super) fn inside(&self, ranges: &[Range<Id>]) -> Self {
+        let mut letters = Vec::new();
+        for piece in &self.letters {
+            cut(piece.ids(), ranges, true, &mut |part| letters.push(piece.part(&part)));
+        }
+        Self { letters, deleted: self.cut_deleted(ranges, true) }
+    }
+
+    /// The facts about all other ids.
+    pub(super) fn outside(self, ranges: &[Range<Id>]) -> Self {
+        Self { deleted: self.cut_deleted(ranges, false), letters: outside(self.letters, ranges) }
+    }
+
+    fn cut_deleted(&self, ranges: &[Range<Id>], is_inside: bool) -> Vec<Range<Id>> {
+        let mut deleted = Vec::with_capacity(if is_inside { 0 } else { self.deleted.len() });
         self.deleted
             .iter()
             .for_each(|ids| cut(ids.clone(), ranges, is_inside, &mut |part| deleted.push(part)));
-        Self { letters: select(self.letters.clone(), ranges, is_inside), deleted }
+        deleted
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = Range<Id>> {

@@ -12,6 +12,8 @@
 use alloc::sync::Arc;
 use core::cmp::Ordering;
 
+use crate::planted::TextRule;
+
 /// Most steps in a path.
 pub(super) const DEPTH: usize = 64;
 /// The largest rank, turn and index, with either sign.
@@ -120,7 +122,7 @@ impl Gap<'_> {
         // A run that holds both bounds cannot grow between them.
         let shared = common(low, high);
         for (bound, way) in [(self.low, 1), (self.high, -1)] {
-            let Some(At { run, .. }) = bound else { continue };
+            let Some(At { run, .. }) = bound.filter(|_| TextRule::RunsContinue.is_kept()) else { continue };
             for depth in (shared..run.len()).rev().filter(|depth| run[*depth].owner == owner) {
                 let (step, other) = (run[depth], if way > 0 { high } else { low });
                 // Other devices insert between two runs of a group, where the next session could not continue.
@@ -131,7 +133,7 @@ impl Gap<'_> {
                 let place = if step.session == session {
                     let run = if depth + 1 == run.len() { run.clone() } else { run[..=depth].into() };
                     Place { run, index: if way > 0 { number } else { -(number + count) } }
-                } else if turn.abs() < FAR {
+                } else if turn.abs() < FAR && TextRule::SessionsJoinGroups.is_kept() {
                     Place { run: joined(&run[..depth], &[Step { turn, session, ..step }]), index: number }
                 } else {
                     continue;
@@ -151,7 +153,7 @@ impl Gap<'_> {
         // No owner keeps such runs together, so nesting does while it is cheap.
         let nested = self.low.filter(|low| low.run.len() < NESTED).and_then(|low| {
             let is_last = self.high.is_none_or(|high| !high.run.starts_with(low.run));
-            (is_last && low.run.last()?.turn == 0)
+            (is_last && low.run.last()?.turn == 0 && TextRule::NamedRunsNest.is_kept())
                 .then(|| joined(low.run, &[Step { rank: low.index, ..name }]))
         });
         Some(Place { run: nested.or_else(|| self.group(name))?, index: 0 })

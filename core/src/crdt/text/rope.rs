@@ -25,6 +25,18 @@ pub enum Unit {
     Bytes,
 }
 
+impl Unit {
+    /// The length of a letter.
+    #[inline]
+    pub(super) const fn width(self, letter: char) -> usize {
+        match self {
+            Self::Chars => 1,
+            Self::Utf16 => letter.len_utf16(),
+            Self::Bytes => letter.len_utf8(),
+        }
+    }
+}
+
 /// A length in each [`Unit`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Size([usize; 3]);
@@ -32,7 +44,7 @@ pub(super) struct Size([usize; 3]);
 impl Size {
     #[inline]
     pub(super) fn of(text: &str) -> Self {
-        if text.is_ascii() {
+        if text.len() == 1 || text.is_ascii() {
             return Self([text.len(); 3]);
         }
         let chars = text.chars().count();
@@ -78,6 +90,10 @@ struct Span {
 }
 
 impl Span {
+    fn of(Piece { id, place: Place { run, index }, count, text }: Piece<&str>) -> Self {
+        Self { id, run, index, count, bytes: text.len() }
+    }
+
     const fn at(&self, skip: i32) -> At<'_> {
         At { run: &self.run, index: self.index + skip }
     }
@@ -142,10 +158,9 @@ impl Rope {
         self.near.set((number, before));
         let (leaf, mut byte) = (&self.leaves[number], position - before[unit]);
         if leaf.size[unit] != leaf.text.len() {
-            let width = |letter: char| if unit == Unit::Utf16 { letter.len_utf16() } else { 1 };
             let (mut letters, mut left) = (leaf.text.chars(), byte);
             while left > 0 {
-                left = left.checked_sub(width(letters.next()?))?;
+                left = left.checked_sub(unit.width(letters.next()?))?;
             }
             byte = leaf.text.len() - letters.as_str().len();
         }
@@ -240,8 +255,13 @@ impl Rope {
     #[inline]
     pub(super) fn piece(&self, pos: Pos, count: i32) -> Piece<&str> {
         let span = &self.leaves[pos.leaf].spans[pos.span];
-        let (id, place) = (span.id + wide(pos.skip.0) as Id, span.at(pos.skip.0).owned());
-        Piece { id, place, count, text: self.letters(pos, count) }
+        Piece { id: self.id(pos), place: span.at(pos.skip.0).owned(), count, text: self.letters(pos, count) }
+    }
+
+    /// The id of a letter.
+    #[inline]
+    pub(super) fn id(&self, pos: Pos) -> Id {
+        self.leaves[pos.leaf].spans[pos.span].id + wide(pos.skip.0) as Id
     }
 
     #[inline]
@@ -264,6 +284,9 @@ impl Rope {
     #[inline]
     fn reach(&self, leaf: usize) -> Size {
         let (number, before) = self.near.get();
+        if number == leaf {
+            return before;
+        }
         let sum = |leaves: &[Leaf]| leaves.iter().fold(Size::default(), |sum, leaf| sum + leaf.size);
         let before = match leaf < number {
             true => before - sum(&self.leaves[leaf..number]),
@@ -277,10 +300,13 @@ impl Rope {
 /// Changes.
 impl Rope {
     /// Inserts letters whose places all lie between `pos` and the letter before it.
+    ///
+    /// If they only lengthen a span, it returns where to insert after them.
     #[inline]
-    pub(super) fn insert(&mut self, mut pos: Pos, piece: &Piece<&str>) {
+    pub(super) fn insert(&mut self, mut pos: Pos, piece: &Piece<&str>) -> Option<Pos> {
         if piece.text.len() > LEAF_BYTES / 2 {
-            return self.insert_long(piece.clone());
+            self.insert_long(piece.clone());
+            return None;
         }
         if pos.byte == 0 && pos.leaf > 0 {
             let leaf = &self.leaves[pos.leaf - 1];
@@ -290,9 +316,21 @@ impl Rope {
         let (leaf, size) = (&mut self.leaves[pos.leaf], Size::of(piece.text));
         let next = leaf.cut(pos.span, pos.skip);
         leaf.text.insert_str(pos.byte, piece.text);
-        leaf.add(next, piece);
+        let is_lengthened = leaf.lengthen(next, piece);
+        if !is_lengthened {
+            leaf.spans.insert(next, Span::of(piece.clone()));
+        }
         (leaf.size, self.size) = (leaf.size + size, self.size + size);
-        self.split(pos.leaf);
+        if leaf.is_too_large() {
+            self.split(pos.leaf);
+            return None;
+        }
+        is_lengthened.then_some(Pos {
+            leaf: pos.leaf,
+            span: next,
+            skip: (0, 0),
+            byte: pos.byte + piece.text.len(),
+        })
     }
 
     fn insert_long(&mut self, mut rest: Piece<&str>) {
@@ -304,20 +342,28 @@ impl Rope {
 
     /// Appends letters, and leaves room in each leaf for later edits.
     pub(super) fn push(&mut self, mut rest: Piece<&str>) {
-        while rest.count > 0 {
-            let is_full =
-                |leaf: &Leaf| leaf.spans.len() >= LEAF_SPANS * 3 / 4 || leaf.text.len() >= LEAF_BYTES / 2;
-            if self.leaves.last().is_none_or(is_full) {
-                let (spans, text) =
-                    (Vec::with_capacity(LEAF_SPANS * 3 / 4), String::with_capacity(LEAF_BYTES / 2));
-                self.leaves.push(Leaf { spans, text, size: Size::default() });
-            }
-            let (leaf, part) = (self.leaves.last_mut().expect("a leaf"), rest.take_bytes(LEAF_BYTES / 2));
-            let size = Size::of(part.text);
-            leaf.text.push_str(part.text);
-            leaf.add(leaf.spans.len(), &part);
-            (leaf.size, self.size) = (leaf.size + size, self.size + size);
+        while rest.text.len() > LEAF_BYTES / 2 {
+            self.push_short(rest.take_bytes(LEAF_BYTES / 2));
         }
+        if rest.count > 0 {
+            self.push_short(rest);
+        }
+    }
+
+    fn push_short(&mut self, piece: Piece<&str>) {
+        let is_full =
+            |leaf: &Leaf| leaf.spans.len() >= LEAF_SPANS * 3 / 4 || leaf.text.len() >= LEAF_BYTES / 2;
+        if self.leaves.last().is_none_or(is_full) {
+            let (spans, text) =
+                (Vec::with_capacity(LEAF_SPANS * 3 / 4), String::with_capacity(LEAF_BYTES / 2));
+            self.leaves.push(Leaf { spans, text, size: Size::default() });
+        }
+        let (leaf, size) = (self.leaves.last_mut().expect("a leaf"), Size::of(piece.text));
+        leaf.text.push_str(piece.text);
+        if !leaf.lengthen(leaf.spans.len(), &piece) {
+            leaf.spans.push(Span::of(piece));
+        }
+        (leaf.size, self.size) = (leaf.size + size, self.size + size);
     }
 
     /// Removes at most the [rest](Self::rest) of a span.
@@ -342,13 +388,12 @@ impl Rope {
             if pos.leaf == self.leaves.len() {
                 self.near.set((pos.leaf - 1, before - self.leaves[pos.leaf - 1].size));
             }
-        } else {
+        } else if self.leaves[pos.leaf].is_too_large() {
             self.split(pos.leaf);
         }
     }
 
     /// Halves a leaf that is too large.
-    #[inline]
     fn split(&mut self, number: usize) {
         let leaf = &mut self.leaves[number];
         let (index, byte) = if leaf.text.len() > LEAF_BYTES {
@@ -359,10 +404,8 @@ impl Rope {
             }
             let letters = leaf.text[byte - inside..byte].chars().count();
             (leaf.cut(index, (narrow(letters), inside)), byte)
-        } else if leaf.spans.len() >= LEAF_SPANS - 1 {
-            (LEAF_SPANS / 2, leaf.spans[..LEAF_SPANS / 2].iter().map(|span| span.bytes).sum())
         } else {
-            return;
+            (LEAF_SPANS / 2, leaf.spans[..LEAF_SPANS / 2].iter().map(|span| span.bytes).sum())
         };
         let (spans, text) = (leaf.spans.split_off(index), leaf.text.split_off(byte));
         let size = Size::of(&text);
@@ -381,6 +424,11 @@ impl Span {
 }
 
 impl Leaf {
+    #[inline]
+    const fn is_too_large(&self) -> bool {
+        self.text.len() > LEAF_BYTES || self.spans.len() >= LEAF_SPANS - 1
+    }
+
     /// Makes a span begin after the letters and bytes of `skip`, and returns its number.
     #[inline]
     fn cut(&mut self, index: usize, skip: (i32, usize)) -> usize {
@@ -394,20 +442,14 @@ impl Leaf {
         index + 1
     }
 
-    /// Adds a span at `index`, or lengthens the one before it.
+    /// Adds letters to the span before `index`, if they continue it. Returns whether they do.
     #[inline]
-    fn add(&mut self, index: usize, piece: &Piece<&str>) {
-        let Piece { id, place: Place { run, index: first }, count, text } = piece;
-        match self.spans[..index].last_mut() {
-            Some(span)
-                if continues(span.id + wide(span.count) as Id, span.at(span.count), *id, &piece.place) =>
-            {
-                (span.count, span.bytes) = (span.count + count, span.bytes + text.len());
-            }
-            _ => self.spans.insert(
-                index,
-                Span { id: *id, run: run.clone(), index: *first, count: *count, bytes: text.len() },
-            ),
-        }
+    fn lengthen(&mut self, index: usize, piece: &Piece<&str>) -> bool {
+        let is_continued = |span: &&mut Span| {
+            continues(span.id + wide(span.count) as Id, span.at(span.count), piece.id, &piece.place)
+        };
+        let Some(span) = self.spans[..index].last_mut().filter(is_continued) else { return false };
+        (span.count, span.bytes) = (span.count + piece.count, span.bytes + piece.text.len());
+        true
     }
 }

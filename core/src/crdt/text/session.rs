@@ -8,6 +8,7 @@ use core::ops::Range;
 use super::piece::{Id, narrow, wide};
 use super::place::{FAR, Gap, Place};
 use crate::id::{ReplicaId, cut, domain, hash};
+use crate::planted::TextRule;
 use crate::row::{DataError, Object, Payload, RowKey, WriteRows};
 
 /// A longer pause ends a session. A machine that is restored with its memory then begins a new one.
@@ -55,7 +56,9 @@ impl Session {
             return false;
         }
         let parts: [&[u8]; 3] = [&rows.fresh().to_bytes(), &rows.time().0.to_le_bytes(), &salt.to_le_bytes()];
-        let id = (now / PAUSE_MS) << 44 | u64::from_le_bytes(cut(&hash(domain::TEXT_SESSION, &parts))) >> 20;
+        let parts =
+            if TextRule::SessionsAreFresh.is_kept() { &parts[..] } else { &[&replica.as_bytes()[..]] };
+        let id = (now / PAUSE_MS) << 44 | u64::from_le_bytes(cut(&hash(domain::TEXT_SESSION, parts))) >> 20;
         let owner = u32::from_le_bytes(cut(&hash(domain::LIST_RUN, &[replica.as_bytes()])));
         *session = Some(Self { replica, owner, id, letters: 0, rows: 0, last_ms: now });
         true

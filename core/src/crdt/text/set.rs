@@ -14,6 +14,7 @@ use super::place::{At, FAR, Place};
 use super::rope::{Pos, Unit};
 use super::wrong;
 use crate::id::{cut, domain, hash};
+use crate::planted::TextRule;
 use crate::row::WriteRows;
 
 /// About the most bytes of a plan that one transaction writes.
@@ -49,6 +50,9 @@ impl LoadedText {
     /// Plans a [`LoadedText::set`] of any size.
     pub fn plan_set<W: WriteRows>(&mut self, rows: &mut W, new: &str) -> Result<Plan, W::Error> {
         let hunks = hunks(&self.to_string(), new);
+        if !TextRule::SetNamesRuns.is_kept() {
+            return self.replace_all(rows, Unit::Chars, hunks.into_iter().rev()).map(|()| Plan::default());
+        }
         self.plan(rows, Unit::Chars, &hunks)
     }
 

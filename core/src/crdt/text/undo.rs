@@ -25,7 +25,7 @@ impl UndoNotes {
     pub(super) fn report<W: WriteRows>(self, rows: &mut W, object: &Object) -> Result<(), DataError> {
         for (is_inserted, writer) in self.0 {
             let key = object.row(&[u8::from(is_inserted)])?;
-            writer.finish().into_iter().for_each(|letters| rows.note_letters(key.clone(), letters));
+            writer.finish().into_iter().for_each(|(letters, _)| rows.note_letters(key.clone(), letters));
         }
         Ok(())
     }

@@ -5,17 +5,19 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::codec::RowWriter;
+use super::codec::{Encoded, RowWriter};
 use super::format::Edges;
+use super::keys::Keys;
 use super::loaded::{Held, LoadedText};
-use super::piece::{Facts, Piece, narrow, wide};
+use super::piece::{Facts, Id, Piece, narrow, wide};
 use super::place::{At, DEPTH, Gap, Place};
-use super::rope::{Pos, Unit};
+use super::rope::{Pos, Size, Unit};
 use super::session::{Class, Session};
 use super::undo::UndoNotes;
 use super::wrong;
 use crate::clock::Timestamp;
 use crate::limits::DELTA_BYTES;
+use crate::planted::TextRule;
 use crate::row::{DataError, DeltaError, Payload, RowKey, WriteRows};
 
 /// A later edit does not join a note of this size.
@@ -37,6 +39,15 @@ pub(super) struct OpenNote {
     undo: Option<UndoNotes>,
 }
 
+/// The end of a span that the last key has lengthened. The next key there needs no lookup, and gets the next place.
+#[derive(Clone, Debug)]
+pub(super) struct Caret {
+    unit: Unit,
+    at: usize,
+    pos: Pos,
+    place: Place,
+}
+
 impl OpenNote {
     #[inline]
     pub(super) fn held(&self, row: &RowKey) -> Option<&[Payload]> {
@@ -54,10 +65,12 @@ impl LoadedText {
         range: Range<usize>,
         text: &str,
     ) -> Result<(), W::Error> {
-        self.replace_all(rows, unit, [(range, text)])
+        self.writing(rows, |this, rows| this.splice(rows, unit, range, text))
     }
 
-    /// Like [`LoadedText::replace`] for each edit in turn, and faster. The edits before an invalid one are written.
+    /// Like [`LoadedText::replace`] for each edit in turn. The edits before an invalid one are written.
+    ///
+    /// It is several times faster for recorded typing, because consecutive keys become one edit.
     #[inline]
     pub fn replace_all<'a, W: WriteRows>(
         &mut self,
@@ -65,8 +78,12 @@ impl LoadedText {
         unit: Unit,
         edits: impl IntoIterator<Item = (Range<usize>, &'a str)>,
     ) -> Result<(), W::Error> {
+        let mut keys = Keys::new(unit, edits.into_iter());
         self.writing(rows, |this, rows| {
-            edits.into_iter().try_for_each(|(range, text)| this.splice(rows, unit, range, text))
+            while let Some((range, text)) = keys.next(this.letters.shown.size()) {
+                this.splice(rows, unit, range, text)?;
+            }
+            Ok(())
         })
     }
 
@@ -81,6 +98,7 @@ impl LoadedText {
         if is_new || self.note.time != rows.time() || self.note.writer.open.len() >= NOTE_BYTES {
             self.close_note();
             self.note.time = rows.time();
+            self.caret.take_if(|_| is_new);
         }
         if rows.keeps_undo() {
             self.note.undo = Some(UndoNotes::default());
@@ -107,38 +125,65 @@ impl LoadedText {
         text: &str,
     ) -> Result<(), W::Error> {
         let at = range.start;
-        let [mut pos, end] = self.range(unit, range.clone())?;
         if text.len() > DELTA_BYTES {
             return Err(DataError::Delta(DeltaError::TooLarge).into());
         }
-        let mut replaced = None;
-        if pos != end {
-            replaced = self.letters.shown.place(pos).filter(|_| !text.is_empty()).map(At::owned);
-            let remaining = self.len(unit) - range.len();
-            self.delete_until(unit, at, pos, remaining);
-            if text.is_empty() {
-                return Ok(());
+        let size = Size::of(text);
+        let is_there =
+            |caret: &mut Caret| (caret.unit, caret.at, caret.at) == (unit, at, range.end) && !text.is_empty();
+        let (pos, place) = match self.caret.take_if(is_there) {
+            Some(Caret { pos, place, .. }) => {
+                debug_assert_eq!(Some(&place), self.typed_place(self.seek(unit, at)?, None, 1).as_ref());
+                (pos, place)
             }
-            pos = self.seek(unit, at)?;
-        }
-        if text.is_empty() {
-            return Ok(());
-        }
-        let count = text.chars().count();
-        let find = |this: &Self, pos| {
-            this.place_in([pos; 2], replaced.as_ref(), |gap| this.session().place(gap, count))
+            None => match self.clear(rows, unit, range.clone(), size[Unit::Chars])? {
+                Some(found) => found,
+                None => return Ok(()),
+            },
         };
-        let place = match find(self, pos) {
-            Some(place) => place,
-            None => {
-                let place = self.make_room(rows, unit, at, &find)?;
-                pos = self.seek(unit, at)?;
-                place
-            }
-        };
-        let piece = self.note_letters(place, narrow(count), text);
-        self.letters.shown.insert(pos, &piece);
+        let piece = self.note_letters(place, narrow(size[Unit::Chars]), text);
+        let after = self.letters.shown.insert(pos, &piece).filter(|_| range.is_empty());
+        let place = Place { index: piece.place.index + piece.count, run: piece.place.run };
+        self.caret = after.map(|pos| Caret { unit, at: at + size[unit], pos, place });
         Ok(())
+    }
+
+    /// Deletes a range, and finds the first of `count` new places there, if any are needed.
+    #[inline]
+    fn clear<W: WriteRows>(
+        &mut self,
+        rows: &mut W,
+        unit: Unit,
+        range: Range<usize>,
+        count: usize,
+    ) -> Result<Option<(Pos, Place)>, W::Error> {
+        let (at, length) = (range.start, self.len(unit));
+        // If each letter is one unit, the end needs no lookup.
+        let mut pos = match at <= range.end && range.end <= length && length == self.len(Unit::Chars) {
+            true => self.seek(unit, at)?,
+            false => self.range(unit, range.clone())?[0],
+        };
+        let mut replaced = None;
+        if !range.is_empty() {
+            replaced = self.letters.shown.place(pos).filter(|_| count > 0).map(At::owned);
+            self.delete_until(unit, at, pos, length - range.len());
+            if count > 0 {
+                pos = self.seek(unit, at)?;
+            }
+        }
+        if count == 0 {
+            return Ok(None);
+        }
+        let find = |this: &Self, pos| this.typed_place(pos, replaced.as_ref(), count);
+        if let Some(place) = find(self, pos) {
+            return Ok(Some((pos, place)));
+        }
+        let place = self.make_room(rows, unit, at, &find)?;
+        Ok(Some((self.seek(unit, at)?, place)))
+    }
+
+    fn typed_place(&self, pos: Pos, replaced: Option<&Place>, count: usize) -> Option<Place> {
+        self.place_in([pos; 2], replaced, |gap| self.session().place(gap, count))
     }
 
     /// Deletes from a position on, until the text has the length `remaining`.
@@ -148,10 +193,8 @@ impl LoadedText {
             let (rope, left) = (&self.letters.shown, self.len(unit) - remaining);
             let mut count = narrow(wide(rope.rest(pos)).min(left));
             if unit != Unit::Chars {
-                let width =
-                    |letter: char| if unit == Unit::Bytes { letter.len_utf8() } else { letter.len_utf16() };
                 let ends = rope.piece(pos, count).text.chars().scan(0, |end, letter| {
-                    *end += width(letter);
+                    *end += unit.width(letter);
                     Some(*end)
                 });
                 count = narrow(ends.take_while(|end| *end <= left).count());
@@ -167,15 +210,20 @@ impl LoadedText {
     /// Deletes at most the rest of a span, and the hidden letters at its places.
     #[inline]
     pub(super) fn delete(&mut self, pos: Pos, count: i32) {
-        let piece = self.letters.shown.piece(pos, count);
-        self.note.undo.iter_mut().for_each(|undo| undo.add(false, &piece));
-        let (ids, place) = (piece.ids(), piece.place);
+        let id = self.letters.shown.id(pos);
+        let place = (self.note.undo.is_some() || self.letters.has_hidden()).then(|| {
+            let piece = self.letters.shown.piece(pos, count);
+            self.note.undo.iter_mut().for_each(|undo| undo.add(false, &piece));
+            piece.place
+        });
         self.letters.shown.remove(pos, count);
-        self.note.writer.deleted(&ids);
-        self.letters
-            .take_hidden(0, &place, count)
-            .iter()
-            .for_each(|twin| self.note.writer.deleted(&twin.ids()));
+        self.note.writer.deleted(&(id..id + wide(count) as Id));
+        if let Some(place) = place.filter(|_| TextRule::HiddenLettersAreDeleted.is_kept()) {
+            for twin in self.letters.take_hidden(0, &place, count) {
+                self.note.writer.deleted(&twin.ids());
+            }
+        }
+        self.caret = None;
         self.note.deletes += wide(count) as u64;
         self.note.is_changed = true;
     }
@@ -194,6 +242,7 @@ impl LoadedText {
     /// Writes letters at those of their places that are free. Returns whether any were.
     pub(super) fn insert_at(&mut self, mut rest: Piece<&str>) -> bool {
         let length = self.len(Unit::Chars);
+        self.caret = None;
         while rest.count > 0 {
             let (rope, Place { run, index }) = (&self.letters.shown, &rest.place);
             let taken = rope.find_in(run, *index, index + rest.count);
@@ -228,10 +277,11 @@ impl LoadedText {
         find: impl Fn(Gap<'_>) -> Option<Place>,
     ) -> Option<Place> {
         let gap = Gap { low: self.letters.shown.place_before(from), high: self.letters.shown.place(end) };
-        if self.marks.all.is_empty() {
+        if self.marks.all.is_empty() || !TextRule::EdgesOutliveLetters.is_kept() {
             return find(gap);
         }
         let replaced = replaced
+            .filter(|_| TextRule::ReplacementsKeepMarks.is_kept())
             .map(Place::at)
             .filter(|at| Some(*at) > gap.low && gap.high.is_none_or(|high| *at < high));
         find(self.marks.narrow(Gap { low: replaced.or(gap.low), ..gap })).or_else(|| find(gap))
@@ -266,7 +316,9 @@ impl LoadedText {
             let (text, edges) = (rope.slice(from, end), Edges::inside(self, &run));
             self.delete_until(Unit::Chars, first, from, self.len(Unit::Chars) - (last - first));
             self.insert_at(Piece { id: 0, place, count: narrow(last - first), text: &text });
-            edges.move_all(self, rows)?;
+            if TextRule::MarksFollowRewrites.is_kept() {
+                edges.move_all(self, rows)?;
+            }
             if let Some(place) = find(self, self.seek(unit, at)?) {
                 return Ok(place);
             }
@@ -291,9 +343,11 @@ impl LoadedText {
 
     #[inline]
     fn write_note<W: WriteRows>(&mut self, rows: &mut W) -> Result<(), W::Error> {
-        for payload in core::mem::take(&mut self.note.writer.full) {
-            self.put_note(rows, payload)?;
-            self.hold_note();
+        if !self.note.writer.full.is_empty() {
+            for (payload, _) in core::mem::take(&mut self.note.writer.full) {
+                self.put_note(rows, payload)?;
+                self.hold_note();
+            }
         }
         let payload = self.note.writer.open.payload();
         self.put_note(rows, payload)
@@ -301,19 +355,19 @@ impl LoadedText {
 
     #[inline]
     fn put_note<W: WriteRows>(&mut self, rows: &mut W, payload: Payload) -> Result<(), W::Error> {
-        let key = match self.note.written.take() {
-            Some((key, _)) => key,
+        let (key, held) = match &mut self.note.written {
+            Some(written) => written,
             None => {
                 let key = self.new_key(Class::Note)?;
                 self.rows.insert(key.clone(), Held::default());
-                key
+                self.note.written.insert((key, Payload::default()))
             }
         };
-        if self.unsure.last() != Some(&key) {
+        *held = payload.clone();
+        if self.unsure.last() != Some(key) {
             self.unsure.push(key.clone());
         }
-        self.note.written = Some((key.clone(), payload.clone()));
-        rows.put(key, payload)
+        rows.put(key.clone(), payload)
     }
 
     /// Makes the next edit begin a new note.
@@ -346,11 +400,17 @@ impl LoadedText {
         &mut self,
         rows: &mut W,
         class: Class,
-        payloads: Vec<Payload>,
+        encoded: Vec<Encoded>,
     ) -> Result<(), W::Error> {
-        for payload in payloads {
-            let key = self.new_key(class)?;
-            self.rows.insert(key.clone(), Held::read(core::slice::from_ref(&payload), &mut Facts::default()));
+        for (payload, extent) in encoded {
+            let (key, payloads) = (self.new_key(class)?, core::slice::from_ref(&payload));
+            let read = || Held::read(payloads, &mut Facts::default());
+            let held = match class {
+                Class::Page => Held { payloads: payloads.to_vec(), extent, is_sound: true, deletes: 0 },
+                _ => read(),
+            };
+            debug_assert_eq!(held.extent, read().extent);
+            self.rows.insert(key.clone(), held);
             self.unsure.push(key.clone());
             rows.put(key, payload)?;
         }

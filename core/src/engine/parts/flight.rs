@@ -45,8 +45,11 @@ impl Leg {
         let Happened { at, changes, .. } = happened;
         let (later, more) = (difference(self.at, at), difference(self.changes, changes));
         // Each write passes here, so postcard's form is written by hand.
-        for field in [later, happened.what as u64, happened.session, happened.bytes, more] {
-            number::push(&mut self.packed, field);
+        let fields = [later, happened.what as u64, happened.session, happened.bytes, more];
+        if fields.iter().all(|field| *field < 0x80) {
+            self.packed.extend_from_slice(&fields.map(|field| field.to_le_bytes()[0]));
+        } else {
+            fields.into_iter().for_each(|field| number::push(&mut self.packed, field));
         }
         (self.at, self.changes, self.count) = (at, changes, self.count + 1);
     }

@@ -63,3 +63,22 @@ fn a_reader_forwards_only_signed_deltas() {
         assert_eq!(values(&pair.engines[1], 1).len(), usize::from(arrives), "log of {log_bytes}");
     }
 }
+
+/// The log keeps no replaced value of a delta that replaces too much. Writes that waited for one commit shared that limit.
+#[test]
+fn writes_that_wait_for_one_commit_each_keep_what_they_replace() {
+    let mut pair = Pair::new([member(1, 1 << 24, &[1]), member(2, 1 << 24, &[1])]);
+    for value in ["x".repeat(100_000).as_str(), "y"] {
+        (0..5).for_each(|row| write(&mut pair.engines[0], row, value));
+        pair.save();
+    }
+    let ends = Some(alloc::collections::BTreeMap::from_iter(
+        pair.engines[0].version_vector().iter().map(|(replica, _)| (replica, 5)),
+    ));
+    let grants = [((RecordId([1; 32]).tag(), device(1)), ends)].into();
+    pair.engines[0].admit(Writers { own: None, grants, removals: [1; 32], quotas: Vec::new() });
+    pair.save();
+    for row in 0..5 {
+        assert_eq!(values(&pair.engines[0], row).concat().len(), 100_000, "row {row}");
+    }
+}

@@ -1,6 +1,6 @@
 //! The simulator catches each injected fault of the engine.
 
-use rejoin_core::planted::{Planted, Rule};
+use rejoin_core::planted::{Planted, Rule, TextRule};
 use rejoin_sim::members::{self, Twist};
 use rejoin_sim::planted::hunt;
 use rejoin_sim::{Plan, Simulation};
@@ -34,5 +34,22 @@ fn every_injected_fault_is_caught() {
     for rule in Rule::ALL {
         let by_shortcut = SHORTCUTS.iter().any(|(of, seed)| *of == rule && catches(rule, *seed));
         assert!(by_shortcut || hunt(rule, 11, 5000, 2).caught.is_some(), "{rule:?} survives 5,000 schedules");
+    }
+}
+
+/// The laws of texts cover all their rules. These are the ones that crashes, restores and bulk syncs put to work.
+#[test]
+fn injected_faults_of_texts_are_caught() {
+    let failure = |seed| Simulation::new(Plan::new(seed)).run().failure.map(|failure| failure.violation.rule);
+    for rule in [
+        TextRule::RunsContinue,
+        TextRule::SessionsAreFresh,
+        TextRule::DeletionsWin,
+        TextRule::PagesKeepDeletions,
+    ] {
+        let seed = rule.without(|| (0..1000).find(|seed| failure(*seed) == Some("text"))).flatten();
+        let seed = seed.unwrap_or_else(|| panic!("{rule:?} survives 1,000 schedules"));
+        println!("{rule:?} is caught by seed {seed}");
+        assert_eq!(failure(seed), None, "seed {seed} fails with {rule:?} too");
     }
 }
