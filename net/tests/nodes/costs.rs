@@ -22,7 +22,8 @@ fn waits(why: DelayReason) -> impl Fn(&Status) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_peer_that_repeats_requests_is_delayed() {
     let mut setup = Setup::new();
-    setup.allowance.work = Bucket::new(1_000, Duration::from_millis(1));
+    // A tenth of the time. With less, a slow machine takes minutes for the requests that are buffered when the flood ends.
+    setup.allowance.work = Bucket::new(1_000, Duration::from_micros(100));
     let victim = setup.start().await;
     victim.add(7);
     let hello = Words::about(SPACE).hello();
