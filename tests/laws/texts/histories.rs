@@ -202,10 +202,12 @@ fn a_position_beyond_the_end_or_inside_of_a_character_changes_nothing() {
 }
 
 /// A hostile member, or a machine that is restored with its memory, writes rows that contradict others.
+///
+/// A row that gave an id another letter once removed both letters from a loaded text. The sample is large enough to have that case.
 #[test]
 fn damaged_rows_cause_no_panic_and_show_the_same_everywhere() {
     let object = Object::new(Kind::TEXT, "body").unwrap();
-    for seed in 0..sample_or(400, 100_000) {
+    for seed in 0..sample_or(5000, 100_000) {
         let (mut random, [mut device]) = (Random::new(seed), Device::with("Grüße aus Köln"));
         for _ in 0..6 {
             let range = random.range(device.len(), 3);

@@ -285,7 +285,7 @@ impl LoadedText {
     }
 
     /// Applies changed rows. Returns whether marks are among them.
-    fn absorb(&mut self, mut changed: Changed, report: Option<&mut Report>) -> bool {
+    fn absorb(&mut self, mut changed: Changed, mut report: Option<&mut Report>) -> bool {
         self.close_note();
         self.caret = None;
         changed.retain(|(key, _)| Class::of(key).is_some());
@@ -313,7 +313,13 @@ impl LoadedText {
             }
             let [old, new] = [old, new].map(|facts| facts.summed().letters);
             let same = unchanged(&old, &new);
-            self.letters.change(&outside(old, &same), &outside(new, &same), report);
+            let (mut removed, added) = (outside(old, &same), outside(new, &same));
+            // Rows that contradict each other can give an id another letter. The earlier one must leave first.
+            let ids = united(added.iter().map(|piece| piece.ids()).collect());
+            if removed.iter().any(|piece| !overlapping(&ids, &piece.ids()).is_empty()) {
+                self.letters.change(&core::mem::take(&mut removed), &[], report.as_deref_mut());
+            }
+            self.letters.change(&removed, &added, report);
         }
         for ((key, _), held) in letters.iter().zip(held).filter(|(_, held)| !held.payloads.is_empty()) {
             self.rows.insert(key.clone(), held);
