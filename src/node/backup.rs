@@ -80,6 +80,9 @@ impl Node {
         mut progress: impl FnMut(Progress) + Send + 'static,
     ) -> Result<Vec<Saved>> {
         self.check_open()?;
+        for space in self.open_spaces() {
+            space.replica().ready_for_backup().await?;
+        }
         let (node, path) = (self.clone(), path.as_ref().to_owned());
         blocking(move || {
             node.unusable().first().map(|(id, _)| node.space_by_id(id)).transpose()?;
@@ -207,6 +210,9 @@ async fn backup(
     may_shrink: bool,
     mut progress: impl FnMut(Progress) + Send + 'static,
 ) -> Result<Vec<Saved>> {
+    for space in spaces {
+        space.replica().ready_for_backup().await?;
+    }
     let subjects = spaces.iter().map(subject).collect::<Result<Vec<_>>>()?;
     let path = path.to_owned();
     blocking(move || {

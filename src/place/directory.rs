@@ -7,6 +7,7 @@
 //! | `device.check` | its checksum: the public key |
 //! | `webrtc.pem` | the WebRTC certificate and its key, in builds with WebRTC |
 //! | `spaces/ID.redb` | the data and the local name of one space |
+//! | `spaces/ID.redb.side` | its newest writes, while a large sync is being saved |
 //! | `labels/ID` | a copy of its name and its peers, in case that file is destroyed |
 //! | `spaces.index` | a cache of names and roots, if spaces sleep |
 //! | `quarantine/ID-N.redb` | damaged files of spaces, unchanged |
@@ -26,7 +27,9 @@ use rejoin_core::store::Commit;
 use rejoin_net::keys::{Keys, Passphrase};
 use rejoin_net::network::Network;
 use rejoin_net::replica::{Committer, Storage};
-use rejoin_net::store::{FreshStore, OpenOptions, RedbStore, Remains, Writer, lineage, sync_folder};
+use rejoin_net::store::{
+    FreshStore, OpenOptions, RedbStore, Remains, Writer, lineage, side_file, sync_folder,
+};
 
 use super::label::{self, Label};
 use super::lock::NodeLock;
@@ -189,6 +192,8 @@ impl Directory {
     /// Deletes the files of a space.
     pub(crate) fn remove(&self, space: &SpaceId) -> Result<()> {
         let path = self.file(space);
+        // It exists only after a crash, until the space is opened.
+        let _ = fs::remove_file(side_file(&path));
         fs::remove_file(&path).map_err(|error| Error::Io { path, error })?;
         self.label(space).remove();
         Ok(())

@@ -348,6 +348,11 @@ impl ChangeFeed {
         Ok(FeedUpdate { feed, wanted: self.wanted, was_damaged: self.is_damaged })
     }
 
+    /// The update of a commit without listed changes.
+    pub(crate) const fn unchanged(&self) -> FeedUpdate {
+        FeedUpdate { feed: self.durable, wanted: None, was_damaged: false }
+    }
+
     pub(crate) fn persisted(&mut self, update: &FeedUpdate) {
         self.durable = update.feed;
         self.wanted.take_if(|wanted| Some(*wanted) == update.wanted);

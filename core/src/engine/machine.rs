@@ -56,7 +56,10 @@ impl<S: Store> Engine<S> {
         store: S,
         seed: [u8; 32],
     ) -> Result<Self, OpenError> {
-        let space = Space::open(&config, identity, store, seed, &Counters)?;
+        let mut space = Space::open(&config, identity, store, seed, &Counters)?;
+        if !config.space.is_closed() {
+            space.recover_side_records()?;
+        }
         let published = space.durable.log.next;
         Ok(Self {
             config,

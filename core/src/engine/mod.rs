@@ -16,6 +16,7 @@ mod outcome;
 mod parts;
 mod presence;
 mod replay;
+mod side;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -31,6 +32,7 @@ pub use crate::replica::{OpenError, ReadError, Reader, Snapshot, Transaction, Wr
 pub use crate::row::Undone;
 pub use crate::state::log::{Arrived, arrived};
 pub use crate::state::recent::RecentRows;
+pub use crate::state::side::SideRecord;
 pub use crate::state::{Writers, Written};
 pub use expiring::Swept;
 pub use frames::{acknowledges, greets};

@@ -58,6 +58,7 @@ impl<S: Store> Engine<S> {
         }
         for session in self.sessions.values_mut() {
             session.on_commit_failed(self.now);
+            session.receiver.end_merge();
         }
     }
 
@@ -98,7 +99,7 @@ impl<S: Store> Space<S> {
     }
 
     /// The commit in flight has failed. If it carried a merge, it is returned for a retry without that merge: a peer can send
-    /// the snapshot again, but local writes would be lost. Otherwise memory goes back to the durable state.
+    /// the snapshot again, but local writes would be lost. Otherwise memory goes back to what is saved.
     fn failed(&mut self, error: StoreError) -> Result<Option<Commit>, StoreError> {
         let merge = self.commits.in_flight.as_mut().and_then(|in_flight| in_flight.merge.take());
         let retry = merge.map(|_| self.overlay.commit_in_flight());
@@ -123,10 +124,14 @@ impl<S: Store> Space<S> {
         self.log
             .replaced
             .remove(&|dot| self.heads.is_of(&device, &dot.replica) && !self.durable.heads.contains(dot));
+        let has_read_side_records = !self.intake.side.is_unread();
         self.commits.in_flight = None;
         self.permissions.applied = [0; 32];
         self.reset_to_durable()?;
         self.undo.reload(&mut self.overlay)?;
+        if has_read_side_records {
+            self.replay_side_records()?;
+        }
         self.repeat_rename()?;
         // The failed commit may have dropped the acts of a retired id.
         let stored = read_own(self.overlay.store())?.and_then(|own| own.incarnation);

@@ -95,10 +95,12 @@ impl<S: Store> Engine<S> {
         self.sessions.values().any(|session| session.has_caught_up(&self.space.durable.heads))
     }
 
-    /// Whether a dot is durable here, under its old name or the one that it has now.
+    /// Whether a dot is durable here: under its old name or the one that it has now, or in a [side record](Self::side_record).
     pub fn is_durable(&self, dot: &Dot) -> bool {
         let durable = &self.space.durable.heads;
-        durable.contains(dot) || durable.contains(&self.current(*dot))
+        durable.contains(dot)
+            || durable.contains(&self.current(*dot))
+            || self.space.intake.side.vector().contains(dot)
     }
 
     /// Whether a commit is in flight. One that merges a snapshot may take minutes.

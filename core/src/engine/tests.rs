@@ -33,6 +33,7 @@ mod pasts;
 mod presence;
 mod recording;
 mod scans;
+mod side;
 mod signed;
 mod tokens;
 mod undo;

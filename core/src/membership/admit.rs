@@ -20,6 +20,7 @@ impl<S: Store> Space<S> {
     pub(crate) fn admit(&mut self, writers: Writers) -> Result<bool, StoreError> {
         let removals = writers.removals;
         let before = self.permissions.writers.replace(writers);
+        self.recover_side_records()?;
         self.apply_removals()?;
         Ok(before.is_none_or(|before| before.removals != removals))
     }

@@ -6,7 +6,7 @@ use crate::boundary::Event;
 use crate::codec;
 use crate::derived::index;
 use crate::id::{Dot, ReplicaId, Root, VectorDigest};
-use crate::replica::space::{InFlight, PlannedMerge, Space};
+use crate::replica::space::{InFlight, MergeCommit, PlannedMerge, Space};
 use crate::row::RowKey;
 use crate::state::durable::Update;
 use crate::state::meta::{Own, meta_key};
@@ -27,7 +27,19 @@ impl<S: Store> Space<S> {
         if self.is_idle() && self.durable.needs_hashing() {
             self.durable_state()?;
         }
-        self.gather_commit()
+        let is_idle = self.is_idle();
+        match self.intake.planned.take_if(|merge| is_idle && merge.commit == MergeCommit::Next) {
+            Some(merge) => Ok(Some(self.take_merge_alone(merge))),
+            None => self.gather_commit(),
+        }
+    }
+
+    /// The commit of a long merge. The changes in memory stay for the commit after it.
+    fn take_merge_alone(&mut self, merge: PlannedMerge) -> Commit {
+        let commit = Commit { merge: Some(merge.work.clone()), ..self.overlay.take_empty_commit() };
+        let (durable, feed) = (self.durable.unchanged(commit.id), self.feed.unchanged());
+        self.commits.in_flight = Some(InFlight { durable, feed, own: self.replica(), merge: Some(merge) });
+        commit
     }
 
     /// Like [`Space::take_commit`] without updating the tree. During a merge, the vector lags behind the rows.
@@ -53,7 +65,13 @@ impl<S: Store> Space<S> {
         let tree = self.durable.tree.changes(dots.chain(shorter.map(|(id, _)| Dot::new(*id, u64::MAX))));
         tree.rows().for_each(|(key, value)| self.overlay.change(Table::Tree, key, value));
         let feed = self.feed.prepare(&mut self.overlay, &mut self.entropy, self.wall_ms)?;
-        let (mut commit, merge) = (self.overlay.take_commit(), self.intake.planned.take());
+        let merge = self.intake.planned.take_if(|merge| merge.commit == MergeCommit::Shared);
+        let mark = self.intake.planned.as_mut().map(|long| {
+            long.commit = MergeCommit::Next;
+            self.entropy.draw()
+        });
+        self.intake.side.prepare(&mut self.overlay, mark);
+        let mut commit = self.overlay.take_commit();
         commit.merge = merge.as_ref().map(|merge| merge.work.clone());
         let durable = Update {
             generation: commit.id,
@@ -96,12 +114,15 @@ impl<S: Store> Space<S> {
             && self.overlay.changes().len() == 0
             && !self.commits.is_own_changed
             && !self.feed.needs_commit()
+            && !self.intake.side.is_due()
     }
 
     /// The generation at which everything that is in memory now will be durable.
     pub(crate) fn settles_at(&self) -> u64 {
+        let is_merge_next =
+            self.intake.planned.as_ref().is_some_and(|merge| merge.commit == MergeCommit::Next);
         match &self.commits.in_flight {
-            _ if !self.is_clean() => self.overlay.next_commit(),
+            _ if !self.is_clean() => self.overlay.next_commit() + u64::from(is_merge_next),
             Some(in_flight) => in_flight.durable.generation,
             None => self.durable.generation,
         }
@@ -124,6 +145,7 @@ impl<S: Store> Space<S> {
         self.commits.is_unformatted = false;
         self.durable.apply(durable);
         self.feed.persisted(&feed);
+        self.intake.side.persisted();
         Landed { id, own, rows: self.overlay.persisted(), merge }
     }
 

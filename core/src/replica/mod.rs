@@ -20,5 +20,5 @@ pub use errors::{OpenError, ReadError, WriteError};
 pub use quota::quota_bytes;
 pub use reader::{Reader, Snapshot};
 pub(crate) use remote::{Ahead, Fit, Step};
-pub(crate) use space::{PlannedMerge, RemovalPermit, Space};
+pub(crate) use space::{MergeCommit, PlannedMerge, RemovalPermit, Space};
 pub use transaction::Transaction;

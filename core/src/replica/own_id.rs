@@ -11,6 +11,7 @@ use crate::replica::space::{Space, check_format};
 use crate::row::Carry;
 use crate::state::meta::Incarnation;
 use crate::state::published::Published;
+use crate::state::side::SideLog;
 use crate::store::{Store, StoreError};
 
 impl<S: Store> Space<S> {
@@ -39,6 +40,7 @@ impl<S: Store> Space<S> {
             }
         }
         space.own.lease = config.lease;
+        space.intake.side = SideLog::read(space.overlay.store())?;
         Ok(space)
     }
 
@@ -53,7 +55,7 @@ impl<S: Store> Space<S> {
         Ok(())
     }
 
-    fn drop_id(&mut self) {
+    pub(crate) fn drop_id(&mut self) {
         (self.own.incarnation, self.own.published) = Default::default();
         self.undo.clear(&mut self.overlay);
         self.commits.is_own_changed = true;

@@ -24,6 +24,7 @@ use crate::state::live_tree::LiveTree;
 use crate::state::log::Log;
 use crate::state::meta::{Own, meta_key, read_own};
 use crate::state::own_id::OwnId;
+use crate::state::side::SideLog;
 use crate::state::stage::Stage;
 use crate::state::writers::Permissions;
 use crate::state::{Overlay, Received, Writers};
@@ -83,6 +84,7 @@ pub(crate) struct SnapshotIntake {
     pub(crate) planned: Option<PlannedMerge>,
     /// The deltas that were applied during a merge. They are applied again on top of it.
     pub(crate) concurrent: Vec<Received>,
+    pub(crate) side: SideLog,
     /// Something that arrived during a merge was dropped, so peers must send again.
     pub(crate) has_dropped: bool,
     pub(crate) permit: RemovalPermit,
@@ -94,6 +96,18 @@ pub(crate) struct PlannedMerge {
     pub(crate) replicas: BTreeSet<ReplicaId>,
     /// The number of deltas that it applies after the snapshot.
     pub(crate) tail_deltas: u64,
+    pub(crate) commit: MergeCommit,
+}
+
+/// The commit that carries a planned merge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum MergeCommit {
+    /// The next one, together with the changes in memory.
+    Shared,
+    /// A long merge has a commit of its own, after the one with the changes in memory.
+    Second,
+    /// That first commit has been taken.
+    Next,
 }
 
 /// Whether a snapshot may remove many rows.
@@ -182,7 +196,7 @@ impl<S: Store> Space<S> {
         self.commits.in_flight.is_none()
     }
 
-    pub(super) fn merge_in_flight(&self) -> Option<&PlannedMerge> {
+    pub(crate) fn merge_in_flight(&self) -> Option<&PlannedMerge> {
         self.commits.in_flight.as_ref()?.merge.as_ref()
     }
 

@@ -8,5 +8,6 @@ mod checks;
 mod incoming;
 mod merge;
 mod plan;
+mod side;
 
 pub(crate) use incoming::{BulkHead, Incoming};

@@ -12,7 +12,7 @@ use crate::clock::{HybridClock, VersionVector};
 use crate::derived::undo;
 use crate::gather::gather;
 use crate::id::{Dot, ReplicaId};
-use crate::replica::{Ahead, Fit, PlannedMerge, Space, Step};
+use crate::replica::{Ahead, Fit, MergeCommit, PlannedMerge, Space, Step};
 use crate::row::{Entry, RowKey, Runs};
 use crate::snapshot::incoming::Incoming;
 use crate::snapshot::merge::SnapshotMerge;
@@ -70,6 +70,7 @@ impl<S: Store> Space<S> {
             ..Config::new(self.id)
         };
         let wanted = incoming.theirs.live.len_above(|replica| self.heads.seq(replica));
+        let commit = if self.is_long(&incoming) { MergeCommit::Second } else { MergeCommit::Shared };
         let work = SnapshotMerge {
             config,
             writers: self.permissions.writers.clone(),
@@ -79,8 +80,17 @@ impl<S: Store> Space<S> {
             wanted,
             vector,
         };
-        self.intake.planned = Some(PlannedMerge { work: Arc::new(work), replicas, tail_deltas });
+        self.intake.planned = Some(PlannedMerge { work: Arc::new(work), replicas, tail_deltas, commit });
         Ok(true)
+    }
+
+    /// Whether local writes should not wait for a merge. It visits at most the dots that were not compared, and the dead ones.
+    fn is_long(&self, Incoming { theirs, .. }: &Incoming) -> bool {
+        let uncompared =
+            theirs.vv.iter().map(|(replica, seq)| seq.saturating_sub(theirs.compared.seq(&replica)));
+        let (dots, side) =
+            (uncompared.fold(theirs.dead.len_above(|_| 0), u64::saturating_add), &self.intake.side);
+        side.long_from.is_some_and(|least| dots >= least) && !side.is_unread()
     }
 
     /// The steps for the tail on top of the snapshot, if all of it can be applied.
@@ -141,14 +151,18 @@ impl<S: Store> Space<S> {
             match self.fit(&received, &Ahead::new(), true) {
                 Fit::Known => {}
                 Fit::Next => {
-                    let is_own = self.replica() == Some(received.delta.replica);
-                    self.apply_linked(received, if is_own { Fate::Revoked } else { Fate::ReceivedRevoked })?;
+                    let fate = self.fate_if_revoked(&received.delta.replica);
+                    self.apply_linked(received, fate)?;
                 }
                 // Its author has forked. The sessions resolve that.
                 Fit::Missing | Fit::Fork => self.intake.has_dropped = true,
             }
         }
         Ok(())
+    }
+
+    pub(super) fn fate_if_revoked(&self, author: &ReplicaId) -> Fate {
+        if self.replica() == Some(*author) { Fate::Revoked } else { Fate::ReceivedRevoked }
     }
 
     /// An injected fault against rule H1: applies the entries and removals of one chunk before the vector.

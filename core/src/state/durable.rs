@@ -42,6 +42,12 @@ impl Durable {
         Self { heads, frontier, log, generation: 0, tree, top: BTreeMap::new(), outdated, cached: None }
     }
 
+    /// The update of a commit without listed changes.
+    pub(crate) fn unchanged(&self, generation: u64) -> Update {
+        let (frontier, log) = (self.frontier.clone(), self.log);
+        Update { generation, heads: Vec::new(), frontier, log, tree: TreeChanges::default() }
+    }
+
     pub(crate) fn apply(&mut self, update: Update) {
         (self.generation, self.frontier, self.log, self.cached) =
             (update.generation, update.frontier, update.log, None);

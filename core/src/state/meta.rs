@@ -18,6 +18,7 @@ pub(crate) mod meta_key {
     pub(crate) const FEED: &[u8] = b"feed";
     pub(crate) const INDEXES: &[u8] = b"indexes";
     pub(crate) const UNDO: &[u8] = b"undo";
+    pub(crate) const SIDE: &[u8] = b"side";
 }
 
 /// The id that a store writes under.

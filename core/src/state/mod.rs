@@ -19,6 +19,7 @@ pub(crate) mod received;
 pub(crate) mod recent;
 pub(crate) mod replaced;
 mod scan;
+pub(crate) mod side;
 pub(crate) mod stage;
 pub(crate) mod tags;
 pub(crate) mod writers;

@@ -104,8 +104,18 @@ impl<S: Store> Overlay<S> {
 
     /// Turns the open layer into a commit. Its changes stay visible here.
     pub(crate) fn take_commit(&mut self) -> Commit {
+        let layer = core::mem::take(&mut self.open);
+        self.begin_commit(layer)
+    }
+
+    /// A commit without changes. The open layer stays open.
+    pub(crate) fn take_empty_commit(&mut self) -> Commit {
+        self.begin_commit(Layer::default())
+    }
+
+    fn begin_commit(&mut self, layer: Layer) -> Commit {
         assert!(self.committing.is_none(), "one commit is in flight at a time");
-        self.committing = Some(Arc::new(core::mem::take(&mut self.open)));
+        self.committing = Some(Arc::new(layer));
         self.next_commit += 1;
         self.commit_in_flight()
     }

@@ -3,12 +3,17 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+use rejoin_core::engine::SideRecord;
 use rejoin_core::id::{ContentHash, Dot};
 use rejoin_core::store::{Changes, Commit, MemoryStore, Merged, Store, StoreError, Table, Visit};
 
-use super::journal::Journal;
+use super::journal::{self, Journal};
+use crate::host::BoxFuture;
 #[cfg(not(target_family = "wasm"))]
 use crate::store::{RedbStore, Writer};
+
+/// A commit and its result.
+pub(super) type Outcome = (Commit, Result<Merged, StoreError>);
 
 /// The store of one space, as its engine reads it.
 #[derive(Clone)]
@@ -62,21 +67,12 @@ impl Storage {
         }
     }
 
-    /// Returns all changes of a commit, including its merge. Works only in memory.
-    pub(super) fn changes_of(&mut self, commit: &Commit) -> Result<(Changes, Merged), StoreError> {
+    /// Returns the store of a space that is not in a file.
+    pub(super) fn in_memory(&mut self) -> Result<&mut MemoryStore, StoreError> {
         match self {
             #[cfg(not(target_family = "wasm"))]
             Self::Disk(_) => Err(StoreError::Io("a space in a file is not kept as a journal".into())),
-            Self::Memory(store) => store.changes_of(commit),
-        }
-    }
-
-    /// Returns journal records that hold the whole store. Works only in memory.
-    pub(super) fn image(&self) -> Result<Vec<Vec<u8>>, StoreError> {
-        match self {
-            #[cfg(not(target_family = "wasm"))]
-            Self::Disk(_) => Err(StoreError::Io("a space in a file is not kept as a journal".into())),
-            Self::Memory(store) => super::journal::image(store),
+            Self::Memory(store) => Ok(store),
         }
     }
 
@@ -125,16 +121,63 @@ impl Storage {
     }
 }
 
-#[cfg(not(target_family = "wasm"))]
 impl Committer {
-    /// Makes a commit durable; blocks while the disk works.
-    pub(super) fn commit(&self, commit: &Commit) -> Result<Merged, StoreError> {
+    /// Whether it can save writes while a merge runs.
+    pub(super) fn saves_beside(&self) -> bool {
+        match self {
+            #[cfg(not(target_family = "wasm"))]
+            Self::Disk(writer) => writer.has_side_file(),
+            _ => true,
+        }
+    }
+
+    /// Makes a side record durable.
+    pub(super) fn save_beside(&self, record: &SideRecord) -> BoxFuture<'static, Result<(), StoreError>> {
+        let mut changes = Changes::default();
+        changes.push(Table::Meta, &record.key, Some(&record.value));
+        match self.clone() {
+            #[cfg(not(target_family = "wasm"))]
+            Self::Disk(writer) => {
+                let SideRecord { key, value, .. } = record.clone();
+                Box::pin(on_thread(move || writer.save_beside(&key, &value)))
+            }
+            Self::Memory => Box::pin(std::future::ready(Ok(()))),
+            Self::Journal(journal) => journal.append(journal::record(&changes)),
+            #[cfg(all(feature = "faults", not(target_family = "wasm")))]
+            Self::Scripted(script) => {
+                Box::pin(on_thread(move || script(&Commit { id: 0, changes, merge: None })))
+            }
+        }
+    }
+
+    /// Makes a commit durable, on a thread that may block.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) async fn commit_on_thread(self, commit: Commit) -> Outcome {
+        on_thread(move || {
+            let result = self.commit(&commit);
+            (commit, result)
+        })
+        .await
+    }
+
+    #[cfg(not(target_family = "wasm"))]
+    fn commit(&self, commit: &Commit) -> Result<Merged, StoreError> {
         match self {
             Self::Disk(writer) => writer.commit(commit),
             Self::Memory | Self::Journal(_) => Ok(Merged::default()),
             #[cfg(feature = "faults")]
             Self::Scripted(script) => script(commit).map(|()| Merged::default()),
         }
+    }
+}
+
+#[cfg(not(target_family = "wasm"))]
+pub(super) async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        // The runtime is shutting down, and this task with it.
+        Err(_) => std::future::pending().await,
     }
 }
 

@@ -35,6 +35,7 @@ mod pending;
 mod place;
 mod remains;
 mod rewrite;
+mod side;
 mod table;
 mod transaction;
 mod upgrade;
@@ -46,7 +47,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use redb::StorageBackend;
-use rejoin_core::store::{Store, StoreError, Table, Visit};
+use rejoin_core::store::{Commit, Store, StoreError, Table, Visit};
 
 pub use error::{LockError, OpenError, panics_are_caught};
 pub use fresh::FreshStore;
@@ -56,11 +57,13 @@ pub use lineage::lineage;
 pub use place::{DirLock, owners_file, put_in_place, sync_folder};
 pub use remains::Remains;
 pub use rewrite::rewrite;
+pub use side::side_file;
 pub use writer::Writer;
 
 pub(crate) use error::io_error;
 
 use handle::{Handle, Tables};
+use side::SideFile;
 use writer::Shared;
 
 /// The newest store format that this build reads. The engine writes it into `meta`.
@@ -102,14 +105,31 @@ impl RedbStore {
     /// Opens or creates the store at a path. The snapshot includes all durable commits.
     pub fn open(path: &Path, options: &OpenOptions) -> Result<(Self, Writer), OpenError> {
         let place = path.display().to_string();
-        match std::fs::metadata(path) {
+        let (mut store, writer) = match std::fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 open::create(path, |disk| Self::on(Shared::open(disk, options, &place, false)?, &place))
             }
             _ => {
                 Self::on(Shared::open(open::claim(path)?, options, &place, upgrade::has_room(path))?, &place)
             }
+        }?;
+        store
+            .take_side_file(&writer, SideFile::of(path))
+            .map_err(|error| OpenError::Unready { place, error })?;
+        Ok((store, writer))
+    }
+
+    /// Moves the records that a crash has left into the store.
+    fn take_side_file(&mut self, writer: &Writer, mut side: SideFile) -> Result<(), StoreError> {
+        if let Some(changes) = side.left_for(self)? {
+            if !changes.is_empty() {
+                writer.commit(&Commit { id: 0, changes, merge: None })?;
+                self.show()?;
+            }
+            side.remove();
         }
+        self.shared.set_side_file(side);
+        Ok(())
     }
 
     /// Opens a store on any redb backend. An empty backend becomes an empty store.

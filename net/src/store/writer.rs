@@ -12,12 +12,14 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use redb::ReadableDatabase;
+use rejoin_core::engine::SideRecord;
 use rejoin_core::store::{Commit, Merged, StoreError};
 
 use super::buffered_backend::Disk;
-use super::error::{OpenError, closed};
+use super::error::{OpenError, closed, io_error};
 use super::handle::{Handle, HostChange, Tables};
 use super::layout::{HOST, Layout};
+use super::side::SideFile;
 use super::upgrade::upgrade;
 use super::{OpenOptions, open};
 
@@ -43,7 +45,28 @@ impl Writer {
 
     /// Stores a commit and changes of the host table in one transaction.
     pub fn commit_with(&self, commit: &Commit, host: &[HostChange]) -> Result<Merged, StoreError> {
-        self.shared.transact(commit, host)
+        let merged = self.shared.transact(commit, host)?;
+        if let Some(side) = &mut *lock(&self.shared.side)
+            && side.is_in_use()
+            && SideRecord::are_ended_by(commit)
+        {
+            side.remove();
+        }
+        Ok(merged)
+    }
+
+    /// Whether [`Self::save_beside`] works. It needs a store that was opened by its path.
+    pub fn has_side_file(&self) -> bool {
+        lock(&self.shared.side).is_some()
+    }
+
+    /// Makes the key and value of a [side record](SideRecord) durable, without waiting for a running commit.
+    pub fn save_beside(&self, key: &[u8], value: &[u8]) -> Result<(), StoreError> {
+        lock(&self.shared.side)
+            .as_mut()
+            .ok_or_else(closed)?
+            .append(key, value)
+            .map_err(|error| io_error(&error))
     }
 
     /// Sets or removes a value of the host table, in its own transaction.
@@ -74,6 +97,7 @@ pub(super) struct Shared {
     current: Mutex<Current>,
     /// The number of durable transactions. Locked for the duration of a transaction.
     turn: Mutex<u64>,
+    side: Mutex<Option<SideFile>>,
 }
 
 struct Current {
@@ -116,7 +140,20 @@ impl Shared {
         let (current, turn) = (Mutex::new(current), Mutex::new(count));
         let (options, place) = (options.clone(), place.to_owned());
         let opened_bytes = disk.len().unwrap_or(u64::MAX);
-        Ok(Arc::new(Self { disk, options, place, was_closed, opened_bytes, current, turn }))
+        Ok(Arc::new(Self {
+            disk,
+            options,
+            place,
+            was_closed,
+            opened_bytes,
+            current,
+            turn,
+            side: Mutex::default(),
+        }))
+    }
+
+    pub(super) fn set_side_file(&self, side: SideFile) {
+        *lock(&self.side) = Some(side);
     }
 
     /// Returns whether the file has grown enough to be compacted. The opening must have verified it, because moved pages

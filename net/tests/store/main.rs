@@ -11,4 +11,5 @@ mod packs;
 mod random;
 mod record;
 mod script;
+mod side;
 mod upgrade;

@@ -161,7 +161,11 @@ impl World {
         let shown = self.plain(number, &shown)?;
         // If the commit of a rename fails, the engine repeats the rename in memory at once.
         let again = self.machines[number].renames > 0;
-        if (shown != durable || (vector != durable && !again)) && !self.hostile {
+        let stored = self.machines[number].disk.stored();
+        if stored != durable {
+            self.counters.saw(Sometimes::SideRecordsReplayed);
+        }
+        if (shown != stored || (vector != durable && !again)) && !self.hostile {
             return broken(
                 "G1",
                 format!("machine {number} comes back with {vector:?} instead of {durable:?}"),

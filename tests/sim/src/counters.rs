@@ -55,6 +55,8 @@ sometimes! {
     CrashInRecovery => "crash right after opening",
     CommitFailed => "commit failed",
     MergeFailed => "merge failed, and what was written here stayed",
+    SavedBeside => "write saved beside a merge",
+    SideRecordsReplayed => "side records applied after a crash or a failed commit",
     ClockJump => "clock jumped",
     ClockFrozen => "clock frozen",
     ClockSuspect => "timestamp not believed",

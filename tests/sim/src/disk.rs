@@ -5,7 +5,8 @@
 
 use std::rc::Rc;
 
-use rejoin_core::store::{Commit, MemoryStore};
+use rejoin_core::engine::SideRecord;
+use rejoin_core::store::{Commit, MemoryStore, Table};
 
 use crate::oracle::Vector;
 
@@ -21,10 +22,12 @@ pub struct InFlight {
     pub durable: bool,
 }
 
-/// A durable commit and the vector after it.
+/// A durable commit or side record.
 #[derive(Clone, Debug)]
 struct Written {
     commit: Rc<Commit>,
+    /// The vector of the tables after it, and the same with the side records.
+    stored: Vector,
     vector: Vector,
 }
 
@@ -35,6 +38,8 @@ pub struct Disk {
     in_flight: Option<InFlight>,
     /// The vector of a commit whose merge failed. The engine retries that commit without the merge.
     again: Option<Vector>,
+    /// The side records, which the store of a running engine lacks.
+    side: Vec<Rc<Commit>>,
     /// The image, while no engine owns it.
     image: Option<MemoryStore>,
 }
@@ -55,7 +60,8 @@ impl Disk {
     /// Returns false if another commit was already in flight.
     pub fn start(&mut self, commit: Commit, seen: Vector, merged: Option<Vector>) -> bool {
         let free = self.in_flight.is_none();
-        let alone = self.again.take().unwrap_or(seen);
+        let alone =
+            self.again.take().unwrap_or_else(|| if commit.changes.is_empty() { self.stored() } else { seen });
         let vector = merged.unwrap_or_else(|| alone.clone());
         self.in_flight = Some(InFlight { commit: Rc::new(commit), vector, alone, durable: false });
         free
@@ -63,11 +69,30 @@ impl Disk {
 
     /// Makes the commit in flight survive a crash.
     pub fn make_durable(&mut self) {
+        let before = self.vector();
         if let Some(in_flight) = &mut self.in_flight {
             in_flight.durable = true;
-            let (commit, vector) = (Rc::clone(&in_flight.commit), in_flight.vector.clone());
-            self.history.push(Written { commit, vector });
+            let (commit, stored) = (Rc::clone(&in_flight.commit), in_flight.vector.clone());
+            // Every commit with listed changes has the deltas of the side records.
+            let vector = if commit.changes.is_empty() { before.join(&stored) } else { stored.clone() };
+            if SideRecord::are_ended_by(&commit) {
+                self.side.clear();
+            }
+            self.history.push(Written { commit, stored, vector });
         }
+    }
+
+    /// Saves a side record. `seen` is the vector in memory.
+    pub fn save_beside(&mut self, record: &SideRecord, seen: &Vector) {
+        let commit =
+            Rc::new(Commit::new(0, vec![(Table::Meta, record.key.clone(), Some(record.value.clone()))]));
+        self.side.push(Rc::clone(&commit));
+        self.history.push(Written { commit, stored: self.stored(), vector: self.vector().join(seen) });
+    }
+
+    /// Returns the vector of the tables, without the side records.
+    pub fn stored(&self) -> Vector {
+        self.history.last().map(|written| written.stored.clone()).unwrap_or_default()
     }
 
     /// Takes the commit in flight, so that it can be acknowledged.
@@ -98,6 +123,7 @@ impl Disk {
         {
             apply(&mut seen, &in_flight.commit);
         }
+        self.side.drain(..).for_each(|record| apply(&mut seen, &record));
         self.image = Some(seen);
     }
 
@@ -111,7 +137,7 @@ impl Disk {
         let history = self.history[..commits].to_vec();
         let mut image = MemoryStore::new();
         history.iter().for_each(|written| apply(&mut image, &written.commit));
-        Self { history, in_flight: None, again: None, image: Some(image) }
+        Self { history, image: Some(image), ..Self::default() }
     }
 }
 

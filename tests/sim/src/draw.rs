@@ -22,6 +22,8 @@ pub mod stream {
     pub const FEED: u64 = 7 << 32;
     /// Whether a machine holds large removals for approval. Add the machine's number.
     pub const HELD: u64 = 8 << 32;
+    /// Whether the hosts save writes beside merges.
+    pub const SIDE: u64 = 9 << 32;
     /// The shape of the tree, which all machines share.
     pub const TREE: u64 = 6 << 32;
 }

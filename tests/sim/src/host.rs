@@ -6,6 +6,7 @@ use rejoin_core::limits::{FRAME_BYTES, GOSSIP_BYTES};
 use rejoin_core::store::StoreError;
 
 use crate::counters::Sometimes;
+use crate::faults::Action;
 use crate::machine::Doom;
 use crate::network::Item;
 use crate::oracle::{Violation, broken};
@@ -62,8 +63,36 @@ impl World {
         self.look_at(number)?;
         self.carry_out(number)?;
         self.look_at(number)?;
+        self.save_beside(number)?;
         self.machines[number].set_alarm(self.now);
         self.check_app(number)
+    }
+
+    /// Saves most of the writes that wait for a long merge. From then on, neither a crash nor a failed commit may lose them.
+    fn save_beside(&mut self, number: usize) -> Result<(), Violation> {
+        let machine = &mut self.machines[number];
+        let is_merging = machine.disk.in_flight().is_some_and(|it| it.commit.changes.is_empty());
+        if !is_merging || self.look.chance(300) {
+            return Ok(());
+        }
+        let Some(record) = machine.engine_mut().side_record() else { return Ok(()) };
+        let seen = machine.engine().version_vector();
+        let seen = self.plain(number, &seen)?;
+        self.trace.note(self.now, number, b"side", format_args!("saves a side record"));
+        self.counters.saw(Sometimes::SavedBeside);
+        self.machines[number].disk.save_beside(&record, &seen);
+        self.machines[number].engine_mut().side_record_saved(record);
+        self.made_durable(number);
+        // The records are only read after a fault, and the faults of the schedule would rarely come in time.
+        let has = |action| !self.settling && self.faults.weights[action as usize] > 0;
+        let machine = &mut self.machines[number];
+        match self.look.below(5) {
+            0 if has(Action::Crash) => machine.doom = Some(Doom::BeforeDurable),
+            1 if has(Action::Crash) => machine.doom = Some(Doom::BeforeReport),
+            2 | 3 if has(Action::FailCommit) => machine.fail_next = true,
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Drains the outputs.

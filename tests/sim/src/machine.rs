@@ -144,7 +144,11 @@ impl Machine {
         let entropy = Draw::new(seed, stream::ENTROPY + self.number as u64 * 100_000 + self.life).seed();
         let mut config = self.config;
         config.lineage[..8].copy_from_slice(&self.lineage.to_le_bytes());
-        self.engine = Some(Engine::open(config, Box::new(self.identity), self.disk.open(), entropy)?);
+        let engine =
+            self.engine.insert(Engine::open(config, Box::new(self.identity), self.disk.open(), entropy)?);
+        if Draw::new(seed, stream::SIDE).chance(400) {
+            engine.save_beside_merges(2);
+        }
         Ok(())
     }
 

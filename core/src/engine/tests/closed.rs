@@ -10,13 +10,23 @@ fn device(number: u8) -> DeviceKey {
 }
 
 /// A device of a closed space that accepts the given writers.
-fn member(number: u8, log_bytes: u64, writers: &[u8]) -> Engine<MemoryStore> {
+pub(super) fn member(number: u8, log_bytes: u64, writers: &[u8]) -> Engine<MemoryStore> {
+    member_on(MemoryStore::new(), number, log_bytes, writers)
+}
+
+pub(super) fn member_on(
+    store: MemoryStore,
+    number: u8,
+    log_bytes: u64,
+    writers: &[u8],
+) -> Engine<MemoryStore> {
     let mut space = SpaceId([7; 32]);
     (space.0[0], space.0[1]) = (0xc1, 0x05);
     assert!(space.is_closed());
     let config = Config { log_bytes, push: Push::Streams, ..Config::new(space) };
     let identity = Box::new(Ed25519::from_seed([number; 32]));
-    let mut engine = Engine::open(config, identity, MemoryStore::new(), [number; 32]).unwrap();
+    let seed = number + u8::from(store != MemoryStore::new()) * 100;
+    let mut engine = Engine::open(config, identity, store, [seed; 32]).unwrap();
     let grant = |number: u8| RecordId([number; 32]);
     let grants = writers.iter().map(|number| ((grant(*number).tag(), device(*number)), None)).collect();
     let own = writers.contains(&number).then(|| grant(number));

@@ -11,7 +11,10 @@ use crate::sync::message::{Message, YouWere};
 
 /// B has received all data of A. Returns the pair and B's final commit, which is not persisted yet.
 pub(super) fn merging() -> (Pair, Commit) {
-    let mut pair = apart(0);
+    merging_in(apart(0))
+}
+
+pub(super) fn merging_in(mut pair: Pair) -> (Pair, Commit) {
     write(&mut pair.engines[1], 8, "b, before");
     pair.save();
     pair.held = Some(Vec::new());
@@ -59,7 +62,7 @@ fn writes_during_a_merge_are_visible_and_survive_it() {
 }
 
 /// Fails the commit, and returns its retry without the merge.
-fn fail(pair: &mut Pair, commit: &Commit) -> Commit {
+pub(super) fn fail(pair: &mut Pair, commit: &Commit) -> Commit {
     let result = Err(StoreError::Full("planted".into()));
     pair.engines[1].handle(NOW, Input::Persisted { commit: commit.id, result });
     pair.drain(1);

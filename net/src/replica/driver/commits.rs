@@ -3,26 +3,30 @@
 use std::sync::Arc;
 
 use rejoin_core::engine::{Event, Input};
-use rejoin_core::store::{Commit, Merged, StoreError};
+use rejoin_core::store::{Commit, Merged};
 use tracing::warn;
 
+use super::merging::Merging;
+use super::on_copy;
 use crate::host::{BoxFuture, yield_now};
 use crate::replica::journal;
 use crate::replica::state::waiting::closed;
 use crate::replica::state::{News, Shared, State};
-use crate::replica::storage::Committer;
+use crate::replica::storage::{Committer, Outcome};
 use crate::replica::traces::Traces;
 
 /// Rounds of the loop for which a commit in memory lets other work go first.
 const PATIENCE: usize = 64;
 
-pub(super) type Outcome = (Commit, Result<Merged, StoreError>);
-
 enum InFlight {
     /// Waits for the disk, or for the host that keeps the journal.
     Later(BoxFuture<'static, Outcome>),
+    Merging(Box<Merging>),
     /// Finished at once. Its report is delayed while other work is ready, so that a burst of messages shares the next commit.
-    Memory { outcome: Outcome, patience: usize },
+    Memory {
+        outcome: Outcome,
+        patience: usize,
+    },
 }
 
 pub(super) struct Commits {
@@ -60,17 +64,23 @@ impl Commits {
 
     /// Only a disk gets a thread. In memory, the hops between threads would cost more than the commit.
     fn start(&self, commit: Commit) -> InFlight {
+        let is_long_merge = commit.merge.is_some() && commit.changes.is_empty();
+        let needs_copy = is_long_merge || (cfg!(target_family = "wasm") && commit.merge.is_some());
+        let merging = |merge| {
+            InFlight::Merging(Box::new(Merging::new(self.shared.clone(), self.committer.clone(), merge)))
+        };
         match self.committer.clone() {
-            #[cfg(target_family = "wasm")]
-            committer if commit.merge.is_some() => {
-                InFlight::Later(Box::pin(super::sliced::commit(self.shared.clone(), committer, commit)))
+            committer @ (Committer::Memory | Committer::Journal(_)) if needs_copy => {
+                merging(Box::pin(on_copy::commit(self.shared.clone(), committer, commit)))
             }
             Committer::Memory => {
                 InFlight::Memory { outcome: (commit, Ok(Merged::default())), patience: PATIENCE }
             }
             Committer::Journal(journal) => {
                 let listed = match &mut self.shared.state().engine {
-                    Some(engine) => engine.store_mut().changes_of(&commit),
+                    Some(engine) => {
+                        engine.store_mut().in_memory().and_then(|store| store.changes_of(&commit))
+                    }
                     None => Err(closed()),
                 };
                 let (changes, merged) = match listed {
@@ -82,7 +92,11 @@ impl Commits {
                 InFlight::Later(Box::pin(async move { (commit, kept.await.map(|()| merged)) }))
             }
             #[cfg(not(target_family = "wasm"))]
-            committer => InFlight::Later(Box::pin(on_thread(committer, commit))),
+            committer if is_long_merge => {
+                merging(Box::pin(async move { (committer.commit_on_thread(commit).await, None) }))
+            }
+            #[cfg(not(target_family = "wasm"))]
+            committer => InFlight::Later(Box::pin(committer.commit_on_thread(commit))),
         }
     }
 
@@ -91,6 +105,11 @@ impl Commits {
         match &mut self.in_flight {
             Some(InFlight::Later(outcome)) => {
                 let outcome = outcome.await;
+                self.in_flight = None;
+                outcome
+            }
+            Some(InFlight::Merging(merging)) => {
+                let outcome = std::future::poll_fn(|context| merging.poll(context)).await;
                 self.in_flight = None;
                 outcome
             }
@@ -153,19 +172,5 @@ impl Commits {
         drop(state);
         std::mem::take(&mut self.traces).end(failed.as_ref());
         answered
-    }
-}
-
-#[cfg(not(target_family = "wasm"))]
-async fn on_thread(committer: Committer, commit: Commit) -> Outcome {
-    let work = move || {
-        let result = committer.commit(&commit);
-        (commit, result)
-    };
-    match tokio::task::spawn_blocking(work).await {
-        Ok(outcome) => outcome,
-        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
-        // The runtime is shutting down, and this task with it.
-        Err(_) => std::future::pending().await,
     }
 }

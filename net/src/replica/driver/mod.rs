@@ -5,6 +5,7 @@
 //!
 //! ```text
 //! mod -> inputs -> handshake -> outputs -> commits, gossip, features -> streams -> link, mesh, syncs, contacts -> outbox, inbox
+//!                                  commits -> on_copy -> merging
 //! ```
 //!
 //! A page runs this loop on the thread that also draws. There it yields around large frames and commits.
@@ -17,11 +18,11 @@ mod handshake;
 mod inbox;
 mod inputs;
 mod link;
+mod merging;
 mod mesh;
+mod on_copy;
 mod outbox;
 mod outputs;
-#[cfg(target_family = "wasm")]
-mod sliced;
 mod streams;
 mod syncs;
 

@@ -32,6 +32,7 @@ use tracing::{Instrument, error_span};
 
 use super::costs::{Allowance, AskDisk};
 use super::driver::{Driver, Inbox};
+use super::journal;
 use super::state::features::Features;
 use super::state::membership::{Closed, Membership};
 use super::state::waiting::{Lost, Wanted, closed};
@@ -42,6 +43,9 @@ use crate::PeerId;
 use crate::features::{EDITION, Outdated};
 use crate::host::{ask, spawn, timeout};
 use crate::network::Network;
+
+/// A smaller merge takes some milliseconds, so local writes can wait for it.
+const LONG_MERGE_DOTS: u64 = 2048;
 
 /// Everything that a replica is opened with.
 pub struct Options {
@@ -91,7 +95,10 @@ impl Replica {
     pub fn open(options: Options) -> Result<Self, OpenError> {
         let Options { config, peer, identity, storage, committer, network, elsewhere, .. } = options;
         let Options { membership, disk, allowance, dormant, seed, .. } = options;
-        let engine = Engine::open(config, identity, storage, seed)?;
+        let mut engine = Engine::open(config, identity, storage, seed)?;
+        if committer.saves_beside() {
+            engine.save_beside_merges(LONG_MERGE_DOTS);
+        }
         let elsewhere = elsewhere.unwrap_or_else(|| engine.version_vector());
         let closed = membership.filter(|_| config.space.is_closed()).map(Closed::new);
         let edition = network.as_ref().map_or(EDITION, |network| network.faults.edition());
@@ -302,7 +309,17 @@ impl Replica {
     /// Returns records that hold the durable state of a space in memory. They can replace all earlier records of its
     /// [`journal`](crate::replica::journal).
     pub fn image(&self) -> Result<Vec<Vec<u8>>, StoreError> {
-        self.shared.state().engine_to_write()?.store_mut().image()
+        let mut state = self.shared.state();
+        let engine = state.engine_to_write()?;
+        let (mut records, side) = (journal::image(engine.store_mut().in_memory()?)?, engine.side_records());
+        records.extend((!side.is_empty()).then(|| journal::record(&side)));
+        Ok(records)
+    }
+
+    /// Waits until a [`Self::moment`] has every write that was reported as saved. That takes time only during a long merge.
+    pub async fn ready_for_backup(&self) -> Result<(), Lost> {
+        let is_behind = self.shared.state().engine.as_ref().is_some_and(Engine::has_side_records);
+        if is_behind { self.settled().await } else { Ok(()) }
     }
 
     /// Returns a durable snapshot for a backup, and its number of rows.

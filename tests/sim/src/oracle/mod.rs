@@ -80,6 +80,13 @@ impl Vector {
         }
     }
 
+    /// The maximum of both.
+    #[must_use]
+    pub fn join(mut self, other: &Self) -> Self {
+        other.iter().for_each(|(author, seq)| self.set(author, seq.max(self.seq(author))));
+        self
+    }
+
     /// Whether all of `other` is known here.
     pub fn covers(&self, other: &Self) -> bool {
         other.iter().all(|(author, seq)| seq <= self.seq(author))

@@ -1,4 +1,4 @@
-//! Merges a snapshot into a page's store in slices, so that the page stays responsive.
+//! Merges a snapshot into a store in memory without blocking it: in a page in slices, and elsewhere on a thread.
 //!
 //! The merge runs on a copy of the store. Reads and writes use the original until the journal has the whole merge as one
 //! record. Then the copy replaces the original.
@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use rejoin_core::store::{Changes, Commit, MemoryStore, Merged, Store, StoreError, Table, Visit, WriteStore};
 
+use super::merging::Finished;
 use crate::host::yield_now;
 use crate::replica::journal::Record;
 use crate::replica::state::Shared;
@@ -17,19 +18,38 @@ use crate::replica::storage::{Committer, Storage};
 /// Bytes of the journal record that one slice encodes.
 const SLICE_BYTES: usize = 256 * 1024;
 
-/// Makes a commit with a merge durable, and shows it. Returns a commit with nothing left to apply.
-pub(super) async fn commit(
-    shared: Arc<Shared>,
-    committer: Committer,
-    commit: Commit,
-) -> (Commit, Result<Merged, StoreError>) {
-    (Commit::new(commit.id, Vec::new()), merge(&shared, committer, commit).await)
+/// Makes a commit with a merge durable. Returns a commit with nothing left to apply, and the merged copy.
+pub(super) async fn commit(shared: Arc<Shared>, committer: Committer, commit: Commit) -> Finished {
+    let applied = Commit::new(commit.id, Vec::new());
+    match merge(&shared, committer, commit).await {
+        Ok((merged, copy)) => ((applied, Ok(merged)), Some(Storage::Memory(copy))),
+        Err(error) => ((applied, Err(error)), None),
+    }
 }
 
-async fn merge(shared: &Shared, committer: Committer, mut commit: Commit) -> Result<Merged, StoreError> {
+async fn merge(
+    shared: &Shared,
+    committer: Committer,
+    commit: Commit,
+) -> Result<(Merged, Box<MemoryStore>), StoreError> {
     yield_now().await;
-    let Storage::Memory(store) = shared.state().engine.as_mut().ok_or_else(closed)?.store_mut().clone();
-    let mut draft = Draft { store, changes: BTreeMap::new() };
+    let store = shared.state().engine.as_mut().ok_or_else(closed)?.store_mut().in_memory()?.clone();
+    let journal = if let Committer::Journal(journal) = committer { Some(journal) } else { None };
+    let draft = Draft { store: Box::new(store), changes: journal.is_some().then(BTreeMap::new) };
+    let (merged, draft) = write(draft, commit).await?;
+    if let Some((journal, changes)) = journal.zip(draft.changes) {
+        journal.append(encode(changes).await).await?;
+    }
+    Ok((merged, draft.store))
+}
+
+#[cfg(not(target_family = "wasm"))]
+async fn write(mut draft: Draft, commit: Commit) -> Result<(Merged, Draft), StoreError> {
+    crate::replica::storage::on_thread(move || Ok((commit.write(&mut draft)?, draft))).await
+}
+
+#[cfg(target_family = "wasm")]
+async fn write(mut draft: Draft, mut commit: Commit) -> Result<(Merged, Draft), StoreError> {
     yield_now().await;
     let merge = commit.merge.take();
     let mut merged = commit.write(&mut draft)?;
@@ -42,12 +62,7 @@ async fn merge(shared: &Shared, committer: Committer, mut commit: Commit) -> Res
             }
         };
     }
-    let record = encode(draft.changes).await;
-    if let Committer::Journal(journal) = committer {
-        journal.append(record).await?;
-    }
-    *shared.state().engine.as_mut().ok_or_else(closed)?.store_mut() = Storage::Memory(draft.store);
-    Ok(merged)
+    Ok((merged, draft))
 }
 
 async fn encode(changes: Latest) -> Vec<u8> {
@@ -67,15 +82,17 @@ async fn encode(changes: Latest) -> Vec<u8> {
 /// The last change of each key.
 type Latest = BTreeMap<(Table, Vec<u8>), Option<Vec<u8>>>;
 
-/// A copy of a store, and the changes made to it.
+/// A copy of a store, and the changes made to it if a journal needs them.
 struct Draft {
     store: Box<MemoryStore>,
-    changes: Latest,
+    changes: Option<Latest>,
 }
 
 impl Draft {
     fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) -> Result<(), StoreError> {
-        self.changes.insert((table, key.to_vec()), value.map(<[u8]>::to_vec));
+        if let Some(changes) = &mut self.changes {
+            changes.insert((table, key.to_vec()), value.map(<[u8]>::to_vec));
+        }
         let mut changes = Changes::with_capacity(1, key.len() + value.map_or(0, <[u8]>::len));
         changes.push(table, key, value);
         self.store.apply(&Commit { id: 0, changes, merge: None }).map(drop)
