@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use rejoin_core::VersionVector;
 use rejoin_core::engine::{Event, Input};
-use rejoin_core::store::{Commit, Merged};
+use rejoin_core::store::{Commit, Merge, Merged};
 use tracing::warn;
 
 use super::merging::Merging;
@@ -17,6 +18,8 @@ use crate::replica::traces::Traces;
 
 /// Rounds of the loop for which a commit in memory lets other work go first.
 const PATIENCE: usize = 64;
+/// Merging a row takes roughly as long as copying this many.
+const COPIES_PER_MERGED_ROW: u64 = 64;
 
 enum InFlight {
     /// Waits for the disk, or for the host that keeps the journal.
@@ -65,7 +68,9 @@ impl Commits {
     /// Only a disk gets a thread. In memory, the hops between threads would cost more than the commit.
     fn start(&self, commit: Commit) -> InFlight {
         let is_long_merge = commit.merge.is_some() && commit.changes.is_empty();
-        let needs_copy = is_long_merge || (cfg!(target_family = "wasm") && commit.merge.is_some());
+        let needs_copy = commit.merge.as_deref().is_some_and(|merge| {
+            cfg!(target_family = "wasm") || (is_long_merge && self.outweighs_copy(merge))
+        });
         let merging = |merge| {
             InFlight::Merging(Box::new(Merging::new(self.shared.clone(), self.committer.clone(), merge)))
         };
@@ -98,6 +103,14 @@ impl Commits {
             #[cfg(not(target_family = "wasm"))]
             committer => InFlight::Later(Box::pin(committer.commit_on_thread(commit))),
         }
+    }
+
+    /// Whether a merge in place would block longer than copying the store.
+    fn outweighs_copy(&self, merge: &dyn Merge) -> bool {
+        let dots = |vector: VersionVector| vector.iter().map(|(_, seq)| seq).fold(0, u64::saturating_add);
+        let before =
+            self.shared.state().engine.as_ref().map_or(0, |engine| dots(engine.durable_version_vector()));
+        dots(merge.vector()).saturating_sub(before) >= before / COPIES_PER_MERGED_ROW
     }
 
     /// Waits for the commit in flight, or for ever if there is none. Cancelling loses nothing.
