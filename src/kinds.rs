@@ -7,11 +7,11 @@
 
 use std::ops::ControlFlow;
 
+use rejoin_core::crdt::MvRegisterView;
 use rejoin_core::engine::Transaction;
 use rejoin_core::row::{Kind, Object, ReadRows};
 use rejoin_net::replica::Storage;
 
-use crate::handles::is_adopted;
 use crate::{Error, Result};
 
 /// Rejects the first write of an object if another kind has rows at its path.
@@ -32,6 +32,15 @@ pub(crate) fn check_first(rows: &Transaction<'_, Storage>, object: &Object) -> R
         }
     }
     Ok(())
+}
+
+/// The register that holds the version of each map that a table has adopted.
+pub(crate) fn adoption(table: &str) -> Result<MvRegisterView> {
+    Ok(MvRegisterView::at(&format!("rejoin/adopted/{}", table.replace('/', "%2F")))?)
+}
+
+fn is_adopted(rows: &Transaction<'_, Storage>, table: &str) -> Result<bool> {
+    Ok(!adoption(table)?.values(rows)?.is_empty())
 }
 
 fn has_rows(rows: &Transaction<'_, Storage>, object: &Object) -> Result<bool> {

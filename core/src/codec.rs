@@ -48,6 +48,20 @@ pub(crate) fn take<T: DeserializeOwned + Serialize>(rest: &mut &[u8]) -> Result<
     }
 }
 
+/// How many bytes two slices share at their start.
+#[inline]
+pub(crate) fn common_prefix(one: &[u8], other: &[u8]) -> usize {
+    let mut at = 0;
+    for (one, other) in one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0) {
+        let difference = u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other);
+        if difference != 0 {
+            return at + difference.trailing_zeros() as usize / 8;
+        }
+        at += 8;
+    }
+    at + one[at..].iter().zip(&other[at..]).take_while(|(one, other)| one == other).count()
+}
+
 /// Whether a value encodes to exactly these bytes, found out without encoding it into memory.
 fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     postcard::serialize_with_flavor(value, Expected(bytes)) == Ok(true)

@@ -61,7 +61,6 @@ pub use queue::{Job, Queue};
 pub(crate) use register::newest;
 pub use register::{MultiRegister, Register};
 pub use set::Set;
-pub(crate) use table::is_adopted;
 pub use table::{
     Adopted, Duplicate, LiveQuery, Plan, RecordPage, RecordScan, ResultChange, Table, TableBatch, TableQuery,
 };

@@ -6,8 +6,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::cache;
 use crate::command::Line;
+use crate::folders;
 
 /// The options of `bench`.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Bench {
     pub(crate) fn run(&self, top: &Path) -> Result<(), String> {
         let benches = fs::canonicalize(top.join("benches"));
         let benches = benches.map_err(|error| format!("cannot find benches/: {error}"))?;
-        let target = cache::target().join("benches");
+        let target = folders::target().join("benches");
         let manifest = benches.join("Cargo.toml");
         if self.micro {
             return cargo("bench --locked --bench micro", &manifest, &target).run(top);

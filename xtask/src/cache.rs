@@ -3,47 +3,26 @@
 //! Cargo judges a source file by its time and its path within the workspace. That is wrong for a folder that several
 //! checkouts share, so the cache records which one built last.
 
-use std::env;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 
 use crate::command::Line;
 use crate::files::{self, cannot};
+use crate::folders;
 
 /// A cache that is larger at the start of a command is emptied.
 const LIMIT_BYTES: u64 = 30_000_000_000;
 
-/// `$XDG_CACHE_HOME/rejoin`, or `~/.cache/rejoin`.
-pub(crate) fn folder() -> PathBuf {
-    let chosen = env::var_os("XDG_CACHE_HOME").map(PathBuf::from).filter(|path| path.is_absolute());
-    chosen.or_else(|| Some(env::home_dir()?.join(".cache"))).unwrap_or_else(env::temp_dir).join("rejoin")
-}
-
-/// Cargo's target folder for every command that xtask starts.
-pub(crate) fn target() -> PathBuf {
-    folder().join("target")
-}
-
-/// The copy of the checkout in which CI runs. Its fixed path lets a fresh clone reuse incremental builds.
-pub(crate) fn source() -> PathBuf {
-    folder().join("source")
-}
-
-/// Where packages and pages go: the target folder of the checkout.
-pub(crate) fn output(top: &Path) -> PathBuf {
-    top.join(env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into()))
-}
-
 /// Prepares the cache for builds of `source`. Other commands wait until the returned lock is dropped.
 pub(crate) fn lock(top: &Path, source: &Path) -> Result<File, String> {
-    files::create_folder(&folder())?;
-    let path = folder().join("lock");
+    files::create_folder(&folders::cache())?;
+    let path = folders::cache().join("lock");
     let lock = File::create(&path).map_err(cannot("create", &path))?;
     if lock.try_lock().is_err() {
-        eprintln!("waiting for another xtask that uses {}", folder().display());
+        eprintln!("waiting for another xtask that uses {}", folders::cache().display());
         lock.lock().map_err(cannot("lock", &path))?;
     }
-    prepare(&target(), &Line::parse("rustc -vV").output(top)?, source, LIMIT_BYTES)?;
+    prepare(&folders::target(), &Line::parse("rustc -vV").output(top)?, source, LIMIT_BYTES)?;
     Ok(lock)
 }
 
@@ -75,13 +54,13 @@ pub(crate) fn git(repository: &Path, words: &str) -> Line {
     line.fill("repository", repository).setting("GIT_CONFIG_GLOBAL", "/dev/null")
 }
 
-/// Copies the files that git does not ignore to [`source`].
+/// Copies the files that git does not ignore to [`folders::source`].
 pub(crate) fn copy_checkout(top: &Path) -> Result<(), String> {
-    let empty = target().join("empty.git");
+    let empty = folders::target().join("empty.git");
     git(&empty, "init --quiet").output(top)?;
     let listed = git(&empty, "ls-files -z --others --exclude-standard").output(top)?;
     let listed = listed.split('\0').map(PathBuf::from).filter(|file| top.join(file).is_file());
-    files::mirror(top, &listed.collect(), &source())
+    files::mirror(top, &listed.collect(), &folders::source())
 }
 
 #[cfg(test)]

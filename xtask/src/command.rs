@@ -9,7 +9,7 @@ use std::fmt;
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
-use crate::cache;
+use crate::folders;
 
 /// Prints a line and runs it in `folder`. It must succeed.
 pub(crate) fn run(folder: &Path, line: &str) -> Result<(), String> {
@@ -114,7 +114,7 @@ impl Line {
     fn command(&self, folder: &Path) -> Command {
         let mut command = Command::new(&self.program);
         by_hand(&mut command);
-        command.args(&self.arguments).current_dir(folder).env("CARGO_TARGET_DIR", cache::target());
+        command.args(&self.arguments).current_dir(folder).env("CARGO_TARGET_DIR", folders::target());
         command.envs(self.settings.iter().map(|(name, value)| (name, value)));
         command
     }

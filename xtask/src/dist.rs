@@ -4,7 +4,7 @@ use std::env::consts::{ARCH, OS};
 use std::path::{Path, PathBuf};
 
 use crate::command::{self, Line};
-use crate::{cache, files, npm};
+use crate::{files, folders, npm};
 
 pub(crate) const CRATES: [&str; 9] = [
     "rejoin-core",
@@ -20,11 +20,11 @@ pub(crate) const CRATES: [&str; 9] = [
 
 /// Makes all packages in `target/dist`.
 pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let folder = cache::output(top).join("dist");
+    let folder = folders::output(top).join("dist");
     files::remove(&folder)?;
     crates(top, &folder)?;
     command::run(top, "cargo build --locked --profile dist -p rejoin-cli")?;
-    let program = cache::target().join("dist/rejoin");
+    let program = folders::target().join("dist/rejoin");
     archive(top, &program, &folder)?;
     platform_tarball(top, &program, &folder)?;
     npm::build(top)?;
@@ -42,7 +42,7 @@ pub(crate) fn version(top: &Path) -> Result<String, String> {
 pub(crate) fn crates(top: &Path, folder: &Path) -> Result<(), String> {
     let packages = CRATES.join(" -p ");
     command::run(top, &format!("cargo package --quiet --locked --allow-dirty --no-verify -p {packages}"))?;
-    let (version, packed) = (version(top)?, cache::target().join("package"));
+    let (version, packed) = (version(top)?, folders::target().join("package"));
     let names = CRATES.map(|name| format!("{name}-{version}.crate"));
     names.iter().try_for_each(|name| files::copy(&packed.join(name), &folder.join(name)))
 }
@@ -63,7 +63,7 @@ pub(crate) fn archive(top: &Path, program: &Path, folder: &Path) -> Result<PathB
 
 /// Packs the command as the npm package that `npx rejoin` starts, and returns the tarball's path.
 pub(crate) fn platform_tarball(top: &Path, program: &Path, folder: &Path) -> Result<PathBuf, String> {
-    let package = cache::target().join("platform");
+    let package = folders::target().join("platform");
     Line::parse("node wasm/npm/scripts/platform.mjs").path(program).path(&package).run(top)?;
     command::run(&package, "strip rejoin")?;
     npm::tarball(&package, folder)

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::command::Line;
 use crate::node::Node;
-use crate::{cache, files, setup, workspace};
+use crate::{files, folders, setup, workspace};
 
 /// Event streams that the load test opens.
 const STREAMS: usize = 1000;
@@ -23,7 +23,7 @@ pub(crate) fn command(top: &Path, words: &[&str]) -> Result<(), String> {
         [] => run(top),
         ["--load"] => {
             Line::parse("cargo build --locked --release --bin rejoin").run(top)?;
-            load(top, &cache::target().join("release/rejoin"))
+            load(top, &folders::target().join("release/rejoin"))
         }
         ["--load", program] => load(top, &top.join(program)),
         [program] => check(top, &top.join(program)),
@@ -43,7 +43,7 @@ fn check(top: &Path, program: &Path) -> Result<(), String> {
 /// Installs the pinned packages into the cache, unless they are there.
 fn schemathesis(top: &Path) -> Result<PathBuf, String> {
     let (folder, pins) =
-        (cache::target().join("tools/schemathesis"), top.join("xtask/gateway/requirements.txt"));
+        (folders::target().join("tools/schemathesis"), top.join("xtask/gateway/requirements.txt"));
     let (installed, wanted) = (folder.join("requirements.txt"), files::read(&pins)?);
     if !files::holds(&installed, &wanted) {
         setup::system_package(top, "python3 -m ensurepip --version", "python3-venv")?;
@@ -80,7 +80,7 @@ struct Hub {
 
 impl Hub {
     fn start(program: &Path) -> Result<Self, String> {
-        let data = cache::target().join("gateway");
+        let data = folders::target().join("gateway");
         let (node, address) = Node::start(program, &data, "http")?;
         let add = "access add check --all-spaces --claims= --may admin --rate 1000000 --streams 10000 --data";
         let token = Line::of(program, add).path(&data).output(&data)?.trim().to_owned();

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use crate::command::Line;
-use crate::{cache, dist, files, quick_start, workspace};
+use crate::{cache, dist, files, folders, quick_start, workspace};
 
 /// What the README's program needs beside rejoin.
 const DEPENDENCIES: &str = r#"
@@ -14,7 +14,7 @@ tokio = { version = "1", features = ["macros", "rt-multi-thread", "signal"] }
 "#;
 
 pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let folder = cache::target().join("install");
+    let folder = folders::target().join("install");
     let packages = folder.join("packages");
     files::remove(&packages)?;
     dist::crates(top, &packages)?;
@@ -93,7 +93,7 @@ fn write_app(top: &Path, app: &Path, rejoin: &str, workspace: &str) -> Result<()
 fn build_and_run(app: &Path) -> Result<(), String> {
     // The build folder is shared. The target folder is not, or this command would replace the tested one.
     Line::parse("cargo build --target-dir target")
-        .setting("CARGO_BUILD_BUILD_DIR", cache::target())
+        .setting("CARGO_BUILD_BUILD_DIR", folders::target())
         .run(app)?;
     quick_start::run(&app.join("target/debug/board"))
 }

@@ -14,6 +14,7 @@ mod cache;
 mod command;
 mod dist;
 mod files;
+mod folders;
 mod fuzz;
 mod gateway;
 mod install;

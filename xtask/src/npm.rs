@@ -5,7 +5,7 @@ use std::thread;
 
 use crate::command::{Line, run};
 use crate::wasm::{self, binder};
-use crate::{cache, files, setup};
+use crate::{files, folders, setup};
 
 pub(crate) const PACKAGE: &str = "wasm/npm";
 /// The parts of the entry module, in the order in which a page loads them.
@@ -14,7 +14,7 @@ const PARTS: [&str; 3] = ["dist/rejoin_bg.wasm", "dist/soon_bg.wasm", "dist/rest
 /// Builds the package and packs it into `target/npm`.
 pub(crate) fn pack(top: &Path) -> Result<(), String> {
     build(top)?;
-    println!("packed {}", tarball(&top.join(PACKAGE), &cache::output(top).join("npm"))?.display());
+    println!("packed {}", tarball(&top.join(PACKAGE), &folders::output(top).join("npm"))?.display());
     Ok(())
 }
 
@@ -74,7 +74,7 @@ fn compile(top: &Path, module: &wasm::Module, folder: &str) -> Result<(), String
 /// Splits the entry module into its parts. A script that acts like a page finds out when each function is first called.
 fn split(top: &Path, package: &Path) -> Result<(), String> {
     let [whole, soon, rest] = PARTS.map(|part| package.join(part));
-    let [marked, places] = ["marked.wasm", "marked.places"].map(|name| cache::target().join(name));
+    let [marked, places] = ["marked.wasm", "marked.places"].map(|name| folders::target().join(name));
     binder("mark").path(&whole).path(&marked).run(top)?;
     Line::parse("node --expose-gc scripts/first.mjs").path(&marked).path(&places).run(package)?;
     binder("split")

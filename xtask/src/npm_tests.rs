@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::command::{Line, run};
-use crate::{cache, dist, files, npm, setup, wasm, workspace};
+use crate::{dist, files, folders, npm, setup, wasm, workspace};
 
 /// A test that hangs fails. The limit also applies to a whole file. Node's default on two cores is one file at a time.
 const NODE_TEST: &str = "node --test --test-timeout 600000 --test-concurrency 2";
@@ -41,7 +41,7 @@ pub(crate) fn node(top: &Path) -> Result<(), String> {
         "../../examples/web/worker",
     ] {
         // The compiler then checks only the files that have changed, and those that use them.
-        let state = cache::target().join("tsc").join(project.replace(['.', '/'], "_"));
+        let state = folders::target().join("tsc").join(project.replace(['.', '/'], "_"));
         Line::parse("node_modules/.bin/tsc --incremental --tsBuildInfoFile")
             .path(state)
             .arguments(&["-p", project])
@@ -56,7 +56,7 @@ pub(crate) fn browser(top: &Path) -> Result<(), String> {
 
 /// Installs the tarballs outside the checkout. Runs bundlers and the released programs on them.
 pub(crate) fn tarball(top: &Path) -> Result<(), String> {
-    let (package, app) = (built(top)?, cache::target().join("bundlers"));
+    let (package, app) = (built(top)?, folders::target().join("bundlers"));
     let sources = package.join("bundlers");
     files::mirror(&sources, &files::tree(&sources), &app)?;
     // The version number does not change with the contents, so npm must not find an older copy.
@@ -89,13 +89,13 @@ pub(crate) fn native(top: &Path) -> Result<(), String> {
 /// An experiment: builds the module and the command with WebRTC, and tests a page that dials with it.
 pub(crate) fn webrtc(top: &Path) -> Result<(), String> {
     npm::build(top)?;
-    let (package, dist) = (top.join(npm::PACKAGE), cache::target().join("webrtc"));
+    let (package, dist) = (top.join(npm::PACKAGE), folders::target().join("webrtc"));
     run(top, "cargo build --locked -p rejoin-cli --features webrtc")?;
     files::mirror(&package.join("dist"), &files::tree(&package.join("dist")), &dist)?;
     wasm::WEBRTC.build(top, &dist.join("network"))?;
     Line::parse(NODE_TEST)
         .path("webrtc/")
-        .setting("REJOIN", cache::target().join("debug/rejoin"))
+        .setting("REJOIN", folders::target().join("debug/rejoin"))
         .setting("REJOIN_DIST", format!("file://{}/", dist.display()))
         .run(&package)
 }

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use crate::command::Line;
 use crate::node::Node;
-use crate::{cache, files, workspace};
+use crate::{files, folders, workspace};
 
 /// Longer than a node takes to answer.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Runs all checks, with the command that the tests have built.
 pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let target = cache::target();
+    let target = folders::target();
     let promtool = promtool(&target.join("tools"))?;
     let rules = top.join("docs/observe");
     Line::of(&promtool, "check rules alerts.yml").run(&rules)?;

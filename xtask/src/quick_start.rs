@@ -11,7 +11,7 @@ use std::sync::mpsc::{Receiver, sync_channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::{cache, files};
+use crate::{files, folders};
 
 /// How the quick start begins.
 const BEGIN: &str = "use std::time::Duration;";
@@ -25,7 +25,7 @@ const LINES: usize = 1000;
 
 /// Runs the built program in empty folders.
 pub(crate) fn run(program: &Path) -> Result<(), String> {
-    let folder = cache::target().join("quick-start");
+    let folder = folders::target().join("quick-start");
     files::remove(&folder)?;
     together(program, &folder)
 }

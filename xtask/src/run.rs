@@ -9,7 +9,7 @@ use std::{env, thread};
 
 use crate::command::Line;
 use crate::steps::{self, Lane, Step};
-use crate::{cache, files, setup};
+use crate::{cache, files, folders, setup};
 
 /// Runs its arguments, and writes their CPU time to the file `$0`.
 const TIMED: &str = r#""$@" 2>&1; code=$?; LC_ALL=C; times > "$0"; exit $code"#;
@@ -23,7 +23,7 @@ struct Finished {
 
 /// Runs steps on a copy of the checkout.
 pub(crate) fn test(top: &Path, steps: &[&Step]) -> Result<(), String> {
-    let _lock = cache::lock(top, &cache::source())?;
+    let _lock = cache::lock(top, &folders::source())?;
     setup::install_missing(top)?;
     setup::system_package(top, "ip -V", "iproute2")?;
     setup::system_package(top, "nft --version", "nftables")?;
@@ -31,7 +31,7 @@ pub(crate) fn test(top: &Path, steps: &[&Step]) -> Result<(), String> {
     setup::system_package(top, "curl --version", "curl")?;
     cache::copy_checkout(top)?;
     // A copy, because cargo replaces this program when the checkout changes during the run.
-    let xtask = cache::target().join("xtask");
+    let xtask = folders::target().join("xtask");
     files::copy(&env::current_exe().map_err(|error| error.to_string())?, &xtask)?;
     let commit = Line::parse("git rev-parse HEAD").capture(top)?.1;
     let seed = commit.get(..12).and_then(|digits| u64::from_str_radix(digits, 16).ok()).unwrap_or(1);
@@ -40,17 +40,17 @@ pub(crate) fn test(top: &Path, steps: &[&Step]) -> Result<(), String> {
 
 /// Runs a step as a process, which has its own priority and CPU time. Returns its CPU seconds.
 fn in_child(xtask: &Path, step: &Step, seed: u64) -> Result<f64, String> {
-    let times = cache::target().join(format!("{}.times", step.name));
+    let times = folders::target().join(format!("{}.times", step.name));
     let is_background = step.lane == Lane::Background;
     let line = Line::parse(if is_background { "nice -n 19 sh -c" } else { "sh -c" }).arguments(&[TIMED]);
     let line =
         line.path(&times).path(xtask).arguments(&["step", step.name]).setting(steps::SEED, seed.to_string());
     let passed = if is_background {
-        let (passed, text) = line.capture(&cache::source())?;
+        let (passed, text) = line.capture(&folders::source())?;
         println!("\n--- output of {}\n{text}", step.name);
         passed
     } else {
-        line.start(&cache::source())?.success()
+        line.start(&folders::source())?.success()
     };
     if passed { Ok(cpu_seconds(&files::read_text(&times)?)) } else { Err("its output is above".into()) }
 }

@@ -76,7 +76,7 @@ fn format(top: &Path) -> Result<(), String> {
 
 /// Runs cargo in a second target folder. Cargo locks its folder, and the foreground must not wait for the background.
 fn check(top: &Path, line: &str) -> Result<(), String> {
-    Line::parse(line).setting("CARGO_TARGET_DIR", crate::cache::target().join("check")).run(top)
+    Line::parse(line).setting("CARGO_TARGET_DIR", crate::folders::target().join("check")).run(top)
 }
 
 /// Both clippy and rustdoc use this selection, so they share the checked dependencies.

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::command::{Line, run};
-use crate::{cache, files};
+use crate::{files, folders};
 
 /// The features that Rust uses by default. With `--all-features`, some browsers would refuse the module.
 const FEATURES: &str = "--enable-bulk-memory --enable-bulk-memory-opt --enable-sign-ext --enable-mutable-globals \
@@ -61,7 +61,7 @@ impl Module {
     /// The file that cargo links.
     pub(crate) fn linked(&self) -> PathBuf {
         let profile = if self.is_test { "debug" } else { "wasm" };
-        cache::target()
+        folders::target()
             .join(format!("wasm32-unknown-unknown/{profile}/{}.wasm", self.package.replace('-', "_")))
     }
 }
@@ -69,13 +69,13 @@ impl Module {
 /// A command of the tool in `wasm/bind`.
 pub(crate) fn binder(command: &str) -> Line {
     let line = Line::parse("cargo run --quiet --locked --manifest-path wasm/bind/Cargo.toml --target-dir");
-    line.path(cache::target().join("bind")).arguments(&["--", command])
+    line.path(folders::target().join("bind")).arguments(&["--", command])
 }
 
 /// Runs `wasm-opt` on a module of the npm package. Reuses the last result if module, flags and tool are unchanged.
 pub(crate) fn shrink(package: &Path, module: &str) -> Result<(), String> {
     let command = format!("npx wasm-opt {SMALL} {FEATURES} {module} -o {module}");
-    let (file, result) = (package.join(module), cache::target().join("wasm-opt").join(module));
+    let (file, result) = (package.join(module), folders::target().join("wasm-opt").join(module));
     let tool = files::read(&package.join("node_modules/binaryen/package.json"))?;
     let inputs = [command.as_bytes(), &tool, &files::read(&file)?].concat();
     let last_inputs = result.with_extension("inputs");

@@ -6,8 +6,8 @@ use std::env;
 use std::fs;
 use std::path::Path;
 
-use crate::cache;
 use crate::command::Line;
+use crate::folders;
 
 const WASM_PACK: &str = "0.15.1";
 /// For a bundler, and for a page without one.
@@ -15,7 +15,7 @@ const TARGETS: [&str; 2] = ["web", "bundler"];
 
 /// Builds both forms, and opens, writes and reads with each.
 pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let tools = cache::target().join("tools");
+    let tools = folders::target().join("tools");
     let path = env::var("PATH").unwrap_or_default();
     let path = format!("{}:{path}", tools.join("bin").display());
     let lock = top.join("Cargo.lock");
@@ -33,7 +33,7 @@ pub(crate) fn run(top: &Path) -> Result<(), String> {
         Line::parse(&line).arguments(&[&tools.display().to_string()]).run(top)?;
     }
     for name in TARGETS {
-        let out = cache::output(top).join("wasm-pack").join(name);
+        let out = folders::output(top).join("wasm-pack").join(name);
         let shown = out.display().to_string();
         let build =
             format!("wasm-pack build wasm --mode no-install --target {name} --out-name rejoin --out-dir");

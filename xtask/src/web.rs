@@ -4,7 +4,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 
 use crate::command::Line;
-use crate::{cache, npm, workspace};
+use crate::{folders, npm, workspace};
 
 /// The default port of the page. The node listens on the next one.
 const PORT: u16 = 8018;
@@ -48,7 +48,7 @@ impl Web {
         self.free()?;
         npm::build(top)?;
         let rejoin = workspace::program(top, "rejoin")?.display().to_string();
-        let page = cache::output(top).join("web").display().to_string();
+        let page = folders::output(top).join("web").display().to_string();
         let port = self.port.to_string();
         let mut line = Line::parse("node examples/web/run.mjs").arguments(&[&rejoin, &page, "--port", &port]);
         if self.host {

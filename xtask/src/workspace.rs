@@ -6,8 +6,8 @@ use std::thread;
 
 use serde_json::Value;
 
-use crate::cache;
 use crate::command::Line;
+use crate::folders;
 
 /// Builds the tests of all native packages. The packages in `wasm/` are tested through npm; natively, their
 /// dependencies would make cargo build a hundred crates again.
@@ -42,7 +42,7 @@ fn build(top: &Path, command: &str) -> Result<Vec<Artifact>, String> {
 pub(crate) fn program(top: &Path, name: &str) -> Result<PathBuf, String> {
     // Cargo applies the features of dev-dependencies only if a test or an example is selected. This one is small.
     build(top, &format!("build --bin {name} --example crdts"))?;
-    Ok(cache::target().join("debug").join(name))
+    Ok(folders::target().join("debug").join(name))
 }
 
 /// Builds the desktop board that a script controls, and returns its path.
@@ -74,7 +74,7 @@ pub(crate) fn examples(top: &Path) -> Result<(), String> {
     let all = build(top, NATIVE)?;
     let examples = all.iter().filter(|artifact| artifact.0["target"]["kind"][0] == "example");
     run_each(top, examples.filter(|example| example.name() != "released_readme"))?;
-    crate::quick_start::run(&cache::target().join("debug/examples/released_readme"))
+    crate::quick_start::run(&folders::target().join("debug/examples/released_readme"))
 }
 
 /// Runs each program in the folder of its package, as cargo does. They mostly wait, so two run at a time.

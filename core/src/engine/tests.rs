@@ -16,8 +16,9 @@ use crate::row::{Entry, Kind, Object, Payload, ReadRows, WriteRows};
 use crate::state::{Applied, Head, Received};
 use crate::store::log::LogRecord;
 use crate::store::{self, Commit, MemoryStore, Store, StoreError};
-use crate::sync::frame::{self, Table};
+use crate::sync::frame;
 use crate::sync::message::{HelloVector, Message, Previous, VectorEntry, YouWere};
+use crate::sync::table::{self, Table};
 
 mod bulk;
 mod closed;

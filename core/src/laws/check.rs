@@ -1,35 +1,15 @@
 //! The laws, one function each.
 
 use alloc::format;
-use alloc::string::{String, ToString};
 use alloc::vec::Vec;
-use core::fmt;
 
 use super::Lawful;
+use super::broken::{Broken, MEANING};
 use super::history::{Universe, Version};
 use crate::clock::VersionVector;
 use crate::codec;
 use crate::id::ReplicaId;
 use crate::row::{Delta, Rows, RowsDelta};
-
-/// A broken law: its name in the table of the module page, and the details.
-#[derive(Debug)]
-pub(super) struct Broken {
-    pub(super) law: &'static str,
-    how: String,
-}
-
-impl Broken {
-    pub(super) fn new(law: &'static str, how: impl ToString) -> Self {
-        Self { law, how: how.to_string() }
-    }
-}
-
-impl fmt::Display for Broken {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the law '{}' is broken: {}", self.law, self.how)
-    }
-}
 
 type Law = Result<(), Broken>;
 
@@ -42,7 +22,6 @@ const SINGLE_DOTS: &str = "single dots";
 const ENCODING: &str = "encoding";
 const CONVERGENCE: &str = "convergence";
 const REPLAY: &str = "replay";
-pub(super) const MEANING: &str = "meaning";
 
 /// Checks every law on every state that matters to it.
 pub(super) fn all<V: Lawful>(universe: &Universe<V>) -> Law {

@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use quickcheck::{Arbitrary, Gen};
 
 use super::Lawful;
-use super::check::{Broken, MEANING};
+use super::broken::{Broken, MEANING};
 use crate::clock::{Timestamp, VersionVector};
 use crate::id::ReplicaId;
 use crate::row::{Delta, Rows};

@@ -32,6 +32,7 @@
 
 mod arbitrary;
 mod bounded;
+mod broken;
 mod check;
 #[cfg(feature = "document")]
 mod document;
@@ -63,7 +64,7 @@ use crate::crdt::Draft;
 use crate::id::{Dot, ReplicaId};
 use crate::row::{DataError, Delta, Rows, WriteRows};
 use crate::value::Value;
-use check::Broken;
+use broken::Broken;
 use history::Universe;
 
 /// How many histories [`check_laws`] tries. Each one tries every law.

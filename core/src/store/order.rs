@@ -6,6 +6,7 @@
 
 use alloc::vec::Vec;
 
+use crate::codec::common_prefix;
 use crate::row::Bytes;
 
 /// Most numbers in a leaf. Tests use small leaves, so that they split and empty often.
@@ -203,9 +204,9 @@ impl Node {
         if self.cells.is_empty() {
             self.prefix = Bytes::default();
         } else if let [only] = self.cells[..] {
-            self.set_prefix(&key[..common(key, key_of(number(only)))], key_of);
+            self.set_prefix(&key[..common_prefix(key, key_of(number(only)))], key_of);
         } else if (at == 0 || at == self.cells.len()) && !key.starts_with(&self.prefix) {
-            self.set_prefix(&key[..common(key, &self.prefix)], key_of);
+            self.set_prefix(&key[..common_prefix(key, &self.prefix)], key_of);
         }
         self.cells.insert(at, head(&key[self.prefix.len()..]) | u64::from(added));
     }
@@ -222,7 +223,7 @@ impl Node {
     fn extend_prefix(&mut self, key_of: KeyOf<'_, '_>) {
         let Some((first, last)) = self.cells.first().zip(self.cells.last()) else { return };
         let (first, last) = (key_of(number(*first)), key_of(number(*last)));
-        let common = common(first, last);
+        let common = common_prefix(first, last);
         // A new prefix costs a fetch of each key. It pays only if many keys have the same four bytes.
         let ties = || self.cells.windows(2).filter(|pair| (pair[0] ^ pair[1]) & HEAD == 0).count();
         if common > self.prefix.len() && ties() > self.cells.len() / 32 {
@@ -264,11 +265,6 @@ fn head(rest: &[u8]) -> u64 {
     let head =
         rest.first_chunk().copied().unwrap_or_else(|| core::array::from_fn(|at| *rest.get(at).unwrap_or(&0)));
     u64::from(u32::from_be_bytes(head)) << 32
-}
-
-/// The length of the common prefix.
-fn common(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(one, other)| one == other).count()
 }
 
 #[cfg(test)]

@@ -24,9 +24,9 @@ use crate::replica::Space;
 use crate::row::{Delta, Deps, DotRuns, Payload, Put, RowKey};
 use crate::state::{Head, Heads, Received, SignedHead};
 use crate::store::{Store, StoreError};
-use crate::sync::frame::{Killed, Mentions, Row, WireDelta, WireDeps, WirePut};
 use crate::sync::hashed;
 use crate::sync::message::{Deltas, Gossiped, Intro, Key, Name, Previous, Run, Tag};
+use crate::sync::table::{Killed, Mentions, Row, WireDelta, WireDeps, WirePut};
 
 /// A frame that no honest replica sends.
 pub(crate) struct Nonsense;

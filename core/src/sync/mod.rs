@@ -6,7 +6,7 @@
 //! 2. Otherwise R answers `Hello` and starts to send what I lacks. I does the same when the answer arrives. A wide vector travels
 //!    as a sum, followed by `Rest` or `Vector`. Each side checks the peer's entry for its own id before it sends own deltas.
 //! 3. The sender sends `Deltas` if its log reaches back to the receiver's vector, and a [`snapshot`] otherwise.
-//!    [`pack`], [`deltas`] and [`hashed`] omit what the receiver already knows. [`frame`] encodes the rest.
+//!    [`pack`], [`deltas`] and [`hashed`] omit what the receiver already knows. [`table`] and [`frame`] encode the rest.
 //! 4. A side sends `Root` when it has sent everything and settled all it received, or `Settled` if an acknowledgement is due too.
 //!    Equal claims prove that both are in sync. Two replicas that each changed a few rows exchange six messages.
 //! 5. The stream stays open, and committed deltas follow at once. A new hello follows a snapshot commit or dropped data.
@@ -27,6 +27,7 @@ pub(crate) mod pack;
 mod session;
 mod snapshot;
 mod steps;
+pub(crate) mod table;
 
 pub(crate) use context::Context;
 pub(crate) use deltas::unpack_alone;

@@ -16,9 +16,9 @@ use crate::limits::{FRAME_BYTES, FRAME_DELTAS, FRAME_NAMED, FRAME_REPLICAS, MENT
 use crate::row::{Deps, Put, RowKey};
 use crate::state::Replaced;
 use crate::store::log::LogRecord;
-use crate::sync::frame::{Killed, Mentions, Row, Table, WireDelta, WireDeps, WirePut};
 use crate::sync::hashed::{self, Shortened};
 use crate::sync::message::{Deltas, Intro, Key, Name, Previous, Run};
+use crate::sync::table::{Killed, Mentions, Row, Table, WireDelta, WireDeps, WirePut};
 
 /// Numbers replicas in the order in which a frame names them.
 struct Names {

@@ -12,6 +12,7 @@ pub mod bridge;
 pub mod calls;
 mod capacity;
 pub mod gateway;
+mod greeting;
 mod hint;
 mod pipe;
 #[cfg(not(target_family = "wasm"))]

@@ -9,16 +9,12 @@ use rejoin_core::resilience::Bulkhead;
 use tokio::sync::{Notify, mpsc, watch};
 use tracing::debug;
 
-use super::hint::{self, Hint};
-use super::stream::Stream;
+use super::hint::Hint;
 #[cfg(not(target_family = "wasm"))]
-use super::{roll_call, sleepers::Waker};
-use crate::host::{spawn, timeout};
-use crate::wire::{self, Patience};
+use super::sleepers::Waker;
+use super::stream::Stream;
 use crate::{Multiaddr, PeerId};
 
-/// Longest greeting. A hello has some 160 bytes, and any stranger may send one.
-const GREETING_BYTES: usize = 4096;
 /// Streams of all peers, and of one, that have not greeted yet. Further ones are closed.
 const UNGREETED: usize = 1024;
 const UNGREETED_PER_PEER: usize = 8;
@@ -99,7 +95,7 @@ pub(crate) struct Routes {
     pub(super) waker: std::sync::OnceLock<Waker>,
     /// The hints of this node, once it hosts a space.
     #[cfg(not(target_family = "wasm"))]
-    pub(super) hints: std::sync::OnceLock<hint::Hints>,
+    pub(super) hints: std::sync::OnceLock<super::hint::Hints>,
 }
 
 impl Default for Routes {
@@ -165,7 +161,7 @@ impl Drop for Hosted {
 }
 
 /// The right to wait for a greeting, until it is dropped.
-struct Place {
+pub(super) struct Place {
     routes: Arc<Routes>,
     peer: PeerId,
 }
@@ -238,40 +234,12 @@ impl Routes {
         }
     }
 
-    /// Takes a stream that a peer opened. A slow greeting holds up no other stream.
-    pub(crate) fn welcome(self: &Arc<Self>, peer: PeerId, stream: Stream, patience: Patience) {
-        if let Some(place) = self.place(peer) {
-            let routes = Arc::clone(self);
-            spawn(async move { routes.greet(stream, place, patience).await });
-        }
-    }
-
-    fn place(self: &Arc<Self>, peer: PeerId) -> Option<Place> {
+    pub(super) fn place(self: &Arc<Self>, peer: PeerId) -> Option<Place> {
         if !lock(&self.waiting).enter(peer) {
             debug!(%peer, "too many streams that do not greet");
             return None;
         }
         Some(Place { routes: Arc::clone(self), peer })
-    }
-
-    /// Reads the greeting of a stream, and passes the stream on. Closes it without an answer if the space is not here.
-    async fn greet(&self, mut stream: Stream, place: Place, patience: Patience) {
-        let peer = place.peer;
-        let greeting = read_greeting(&mut stream, patience);
-        let Ok(Some((hint, first))) = timeout(patience.greeting, greeting).await else { return };
-        #[cfg(not(target_family = "wasm"))]
-        if first == roll_call::CALL {
-            let outcome = roll_call::answer(self, peer, stream, patience.frame).await;
-            return debug!(%peer, ?outcome, "a roll call was answered");
-        }
-        let space = self.greeted(hint, &first).await;
-        let Some((space, replica)) = space.and_then(|space| Some((space, self.of(&space)?))) else {
-            return debug!(%peer, "a greeting for a space that is not here");
-        };
-        self.introduce(&space, peer);
-        // The place is held until the replica has room for the stream. A replica that has ended drops it.
-        let _ = replica.send(Arrival::Stream { peer, stream, first }).await;
-        drop(place);
     }
 
     fn open_and_greeted(&self, greeting: &[u8]) -> Option<SpaceId> {
@@ -285,7 +253,7 @@ impl Routes {
         false
     }
 
-    async fn greeted(&self, _: Option<Hint>, greeting: &[u8]) -> Option<SpaceId> {
+    pub(super) async fn greeted(&self, _: Option<Hint>, greeting: &[u8]) -> Option<SpaceId> {
         self.open_and_greeted(greeting)
     }
 }
@@ -297,7 +265,7 @@ impl Routes {
     }
 
     /// Finds the space of a greeting, and wakes it.
-    async fn greeted(&self, hint: Option<Hint>, greeting: &[u8]) -> Option<SpaceId> {
+    pub(super) async fn greeted(&self, hint: Option<Hint>, greeting: &[u8]) -> Option<SpaceId> {
         let Some(waker) = self.waker.get() else { return self.open_and_greeted(greeting) };
         let space = match hint {
             Some(hint) => waker.sleepers.find(&hint).filter(|space| greets(greeting, space))?,
@@ -330,19 +298,6 @@ impl Routes {
         let table = lock(&self.table);
         let unaware = table.spaces.iter().filter(|(_, route)| !route.peers.borrow().contains_key(peer));
         unaware.filter_map(|(space, _)| Some((self.hints.get()?.of(space), *space))).collect()
-    }
-}
-
-/// Reads the first frame of a stream, and the hint and the edition before it, if any.
-async fn read_greeting(stream: &mut Stream, patience: Patience) -> Option<(Option<Hint>, Vec<u8>)> {
-    let mut found = None;
-    loop {
-        let frame = wire::read(stream, GREETING_BYTES, patience.greeting).await.ok()??;
-        match hint::in_frame(&frame) {
-            hint @ Some(_) if found.is_none() => found = hint,
-            _ if wire::take_edition(&frame, &mut stream.edition) => {}
-            _ => return Some((found, frame)),
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use rejoin_core::crdt::{MvRegisterView, TableView};
+use rejoin_core::crdt::TableView;
 use rejoin_core::engine::{Transaction, WriteError};
 use rejoin_core::row::{Entry, Object, ReadRows, RowKey, Stamp, StampedRecord, expiry};
 use rejoin_core::value::decode_element;
@@ -10,6 +10,7 @@ use rejoin_core::{Value, VersionVector, codec};
 use rejoin_net::replica::Storage;
 
 use super::Table;
+use crate::kinds::adoption;
 use crate::{Map, Result, Snapshot, Space};
 
 /// The bounds of one transaction. They leave room for stamps, and for the records that these hold.
@@ -26,20 +27,10 @@ pub struct Adopted {
     pub skipped: Vec<Value>,
 }
 
-/// The register that holds the version of the map that was copied.
-fn progress(table: &str) -> Result<MvRegisterView> {
-    Ok(MvRegisterView::at(&format!("rejoin/adopted/{}", table.replace('/', "%2F")))?)
-}
-
-/// Whether a table has adopted a map. The two may then share their path.
-pub(crate) fn is_adopted(rows: &Transaction<'_, Storage>, table: &str) -> Result<bool> {
-    Ok(!progress(table)?.values(rows)?.is_empty())
-}
-
 /// The version of a map that a table has copied. `None` if it has not adopted that map.
 pub(crate) fn adopted_version(snapshot: &Snapshot, table: &str, map: &str) -> Result<Option<VersionVector>> {
     let mut copied = None::<VersionVector>;
-    for versions in progress(table)?.values(&snapshot.rows())? {
+    for versions in adoption(table)?.values(&snapshot.rows())? {
         if let Some(vector) = versions.as_map().and_then(|versions| versions.get(map)?.as_bytes()) {
             copied.get_or_insert_default().merge(&codec::decode(vector).unwrap_or_default());
         }
@@ -54,7 +45,7 @@ pub(crate) fn mark_adopted(
     map: &str,
     version: &VersionVector,
 ) -> Result<()> {
-    let progress = progress(table)?;
+    let progress = adoption(table)?;
     let mut versions = rejoin_core::row::Fields::new();
     for (path, vector) in progress.values(rows)?.iter().filter_map(Value::as_map).flatten() {
         versions.insert(path.clone(), vector.clone());

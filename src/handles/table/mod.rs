@@ -21,7 +21,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 pub use adopt::Adopted;
-pub(crate) use adopt::is_adopted;
 #[cfg(not(target_family = "wasm"))]
 pub(crate) use adopt::{adopted_version, mark_adopted};
 pub use batch::TableBatch;

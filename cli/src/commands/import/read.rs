@@ -14,8 +14,9 @@ use rejoin_forms::text::Whole;
 use serde::Deserialize;
 
 use super::detect::{self, Form, Layout};
+use super::document;
 use super::row::Row;
-use super::{document, records};
+use super::row::given;
 use crate::arguments::{self, Import};
 use crate::commands::spool::{Record, Spool};
 use crate::input::json::{Json, Raw};
@@ -293,7 +294,7 @@ impl<'a> Reading<'a> {
     fn checked_key(&self, row: &Row) -> Result<Vec<u8>, DataError> {
         let (path, kind) = self.objects.last().expect("an object was begun");
         let (record, mut room) =
-            (if let Row::Record(_, fields) = row { records::given(fields) } else { Value::Null }, 0);
+            (if let Row::Record(_, fields) = row { given(fields) } else { Value::Null }, 0);
         let (key, value) = match row {
             Row::Entry(key, value) => (element_of(key)?, value),
             Row::Record(key, fields) => {

@@ -9,7 +9,7 @@ use rejoin::{Error, Result, Space, Value};
 use serde_json::json;
 
 use super::read::{Reading, element_of};
-use super::row::Row;
+use super::row::{Row, given};
 use crate::commands::spool::{Record, Spool};
 use crate::failure::Failure;
 use crate::input::table::Field;
@@ -17,11 +17,6 @@ use crate::input::{Mistake, Place, cell};
 
 /// Sorts before each place in a file.
 const BEFORE_ALL: Place = Place { line: 0, column: 0 };
-
-/// The record that the input gives.
-pub(super) fn given(fields: &[Field]) -> Value {
-    Value::Map(fields.iter().filter_map(|it| Some((it.name.clone(), it.value.clone()?))).collect())
-}
 
 /// Whether a stored field is what the input gives. A cell cannot tell all values apart, so an equal cell is enough.
 fn is_same(stored: Option<&Value>, field: &Field) -> bool {

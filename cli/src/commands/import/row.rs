@@ -8,6 +8,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::input::table::Field;
 
+/// The record that the input gives.
+pub(super) fn given(fields: &[Field]) -> Value {
+    Value::Map(fields.iter().filter_map(|it| Some((it.name.clone(), it.value.clone()?))).collect())
+}
+
 /// A checked row of the input.
 #[derive(Serialize, Deserialize)]
 pub(super) enum Row {

@@ -16,7 +16,7 @@ use super::marks::{Marks, TextAnchor, TextSpan};
 use super::piece::{Facts, Id, outside, overlapping, unchanged, united};
 use super::rope::{Pos, Unit};
 use super::session::{Class, Session};
-use super::write::{Caret, OpenNote};
+use super::typing::{Caret, OpenNote};
 use super::{TextView, wrong};
 use crate::planted::TextRule;
 use crate::row::{DataError, Entry, Payload, ReadRows, RowKey, killed_bytes};

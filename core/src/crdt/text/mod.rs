@@ -45,6 +45,7 @@ mod place;
 mod rope;
 mod session;
 mod set;
+mod typing;
 mod undo;
 mod walk;
 mod write;

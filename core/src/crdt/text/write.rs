@@ -13,47 +13,15 @@ use super::piece::{Facts, Id, Piece, narrow, wide};
 use super::place::{At, DEPTH, Gap, Place};
 use super::rope::{Pos, Size, Unit};
 use super::session::{Class, Session};
+use super::typing::Caret;
 use super::undo::UndoNotes;
 use super::wrong;
-use crate::clock::Timestamp;
 use crate::limits::DELTA_BYTES;
 use crate::planted::TextRule;
 use crate::row::{DataError, DeltaError, Payload, RowKey, WriteRows};
 
 /// A later edit does not join a note of this size.
 const NOTE_BYTES: usize = 512;
-
-/// The note that edits are written into.
-#[derive(Clone, Debug, Default)]
-pub(super) struct OpenNote {
-    writer: RowWriter,
-    /// Its row and payload, once written. The held row is updated when the note is closed.
-    written: Option<(RowKey, Payload)>,
-    /// The time of its delta.
-    time: Timestamp,
-    is_changed: bool,
-    /// How many letters it deletes.
-    pub(super) deletes: u64,
-    /// The closed notes: their count, their bytes, and how many ids they delete.
-    pub(super) closed: (usize, usize, u64),
-    undo: Option<UndoNotes>,
-}
-
-/// The end of a span that the last key has lengthened. The next key there needs no lookup, and gets the next place.
-#[derive(Clone, Debug)]
-pub(super) struct Caret {
-    unit: Unit,
-    at: usize,
-    pos: Pos,
-    place: Place,
-}
-
-impl OpenNote {
-    #[inline]
-    pub(super) fn held(&self, row: &RowKey) -> Option<&[Payload]> {
-        self.written.as_ref().filter(|(key, _)| key == row).map(|(_, payload)| core::slice::from_ref(payload))
-    }
-}
 
 impl LoadedText {
     /// Replaces a range with `text`. If a position is invalid, nothing changes.

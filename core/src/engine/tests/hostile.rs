@@ -5,7 +5,7 @@ use crate::id::ReplicaId;
 use crate::identity::{Identity, signed_head};
 use crate::limits::GATHERED_BYTES;
 use crate::row::Runs;
-use crate::sync::frame::BulkEntry;
+use crate::sync::table::BulkEntry;
 
 /// An engine without a log that holds the writes of `count` devices.
 pub(super) fn crowd(count: u8) -> Engine<MemoryStore> {

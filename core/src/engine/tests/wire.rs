@@ -270,9 +270,9 @@ fn a_row_resolved_wrongly_is_noticed_and_asked_for() {
         let Message::Deltas(deltas) = message else { return };
         for delta in &mut deltas.deltas.0 {
             for put in &mut delta.puts {
-                if to == 1 && matches!(put.row, frame::Row::OfKilled(_)) && asked == 0 {
+                if to == 1 && matches!(put.row, table::Row::OfKilled(_)) && asked == 0 {
                     // The other row of the two.
-                    put.row = frame::Row::OfKilled(1 - tampered);
+                    put.row = table::Row::OfKilled(1 - tampered);
                     tampered = 1;
                 }
             }
@@ -286,7 +286,7 @@ fn a_row_resolved_wrongly_is_noticed_and_asked_for() {
     pair.meet(3, |to, message| {
         let Message::Deltas(deltas) = message else { return };
         for put in deltas.deltas.0.iter_mut().flat_map(|delta| &mut delta.puts).filter(|_| to == 1) {
-            put.row = frame::Row::Key(row(8));
+            put.row = table::Row::Key(row(8));
         }
     });
     assert_eq!(pair.closed, [(1, Reason::Misbehaved)]);

@@ -6,6 +6,8 @@
 use alloc::vec;
 use alloc::vec::Vec;
 
+use crate::codec::common_prefix;
+
 /// The shortest match that is used. Among digits, shorter matches are frequent and cost more than the digits.
 const SHORTEST: usize = 6;
 /// The shortest match that a sample accepts. Shorter ones occur by chance in a long column of digits.
@@ -143,20 +145,4 @@ impl<'a> Index<'a> {
 
 fn word(bytes: &[u8], at: usize) -> u64 {
     u64::from_le_bytes(bytes[at..at + WORD].try_into().expect("the slice has the length of a word"))
-}
-
-/// How many bytes two slices share at their start.
-pub(super) fn common_prefix(one: &[u8], other: &[u8]) -> usize {
-    let (most, mut at) = (one.len().min(other.len()), 0);
-    while at + WORD <= most {
-        let difference = word(one, at) ^ word(other, at);
-        if difference != 0 {
-            return at + difference.trailing_zeros() as usize / 8;
-        }
-        at += WORD;
-    }
-    while at < most && one[at] == other[at] {
-        at += 1;
-    }
-    at
 }

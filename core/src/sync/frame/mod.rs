@@ -6,21 +6,16 @@
 //! | deflated | kind + 128; how many bytes lie open, and how many are deflated (varints); the open bytes; a raw deflate stream (RFC 1951) of the rest |
 //!
 //! Hashes and signatures do not compress, and they would spoil the Huffman code for the rest. A message has them at its
-//! start, and that part stays *open*: uncompressed. Deltas and entries are split into [columns](mod@column) first, which
+//! start, and that part stays *open*: uncompressed. Deltas and entries are split into [columns](super::table) first, which
 //! makes the deflated frame a sixth shorter.
 //!
 //! Only messages that carry data may be deflated, so a greeting never starts the inflater. A frame declares its inflated
 //! length. The receiver checks that length against the frame limit and deflate's best ratio before it allocates.
 //! The sender may choose any deflate stream. Only the inflated bytes must be canonical.
 
-mod column;
 mod deflate;
-mod deltas;
-mod entries;
 mod huffman;
-mod killed;
 mod matches;
-mod mentions;
 #[cfg(test)]
 mod tests;
 
@@ -30,12 +25,6 @@ use core::mem::swap;
 
 use miniz_oxide::inflate::TINFLStatus;
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress, inflate_flags};
-
-pub(crate) use column::Table;
-pub(crate) use deltas::{Row, WireDelta, WireDeps, WirePut};
-pub(crate) use entries::BulkEntry;
-pub(crate) use killed::Killed;
-pub(crate) use mentions::Mentions;
 
 use crate::codec::{self, number};
 use crate::error::CodecError;

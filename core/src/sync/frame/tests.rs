@@ -11,9 +11,10 @@ use crate::codec::BoundedVec;
 use crate::id::{ReplicaId, VectorDigest};
 use crate::limits::{FRAME_NAMED, KEY_BYTES, MENTIONS, PAYLOAD_BYTES};
 use crate::row::{DotRuns, Kind, Object, Payload, RowKey, Runs};
-use crate::sync::frame::column::{Columnar, Columns};
 use crate::sync::hashed;
 use crate::sync::message::{Accept, BulkChunk, Deltas, Name};
+use crate::sync::table::column::{Columnar, Columns};
+use crate::sync::table::*;
 
 fn key(element: &[u8]) -> RowKey {
     Object::new(Kind(3), "things").unwrap().row(element).unwrap()

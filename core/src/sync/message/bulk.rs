@@ -7,8 +7,8 @@ use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::limits::{CHUNK_ENTRIES, CHUNK_RUNS, COMPARE_PARTS, COMPARED_PARTS, FRAME_REPLICAS, LEAF_BYTES};
 use crate::row::{DotRuns, Runs};
 use crate::snapshot::BulkHead;
-use crate::sync::frame::{BulkEntry, Table};
 use crate::sync::message::Tag;
+use crate::sync::table::{BulkEntry, Table};
 use crate::tree::LEAF_DOTS;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

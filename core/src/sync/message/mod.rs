@@ -53,7 +53,7 @@ use crate::limits::{
     DELTA_REPLICAS, FRAME_REPLICAS, GOSSIP_BYTES, HELLO_LISTED, HELLO_REPLICAS, PRESENCE_BYTES,
 };
 use crate::state::{Head, SignedHead, Tags};
-use crate::sync::frame::{Table, WireDelta};
+use crate::sync::table::{Table, WireDelta};
 
 /// The protocol version, sent in each hello.
 pub(crate) const PROTOCOL: u8 = 3;

@@ -12,8 +12,8 @@ use crate::row::{DotRuns, DotSet, Entry, RowKey};
 use crate::state::stage;
 use crate::store::Store;
 use crate::sync::end::{End, MISBEHAVED};
-use crate::sync::frame::BulkEntry;
 use crate::sync::message::BulkChunk;
+use crate::sync::table::BulkEntry;
 
 /// Maximum number of contested entries that one snapshot resolves, within [`SESSION_BUFFER_BYTES`]. The next one resolves more.
 const CONTESTED: usize = 1024;

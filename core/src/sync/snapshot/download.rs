@@ -14,11 +14,11 @@ use crate::row::{DotRuns, DotSet};
 use crate::snapshot::{BulkHead, Incoming};
 use crate::store::{Store, StoreError};
 use crate::sync::end::{End, MISBEHAVED};
-use crate::sync::frame::BulkEntry;
 use crate::sync::message::{BulkChunk, BulkHeads, Compare, Compared, Deltas, Key};
 use crate::sync::snapshot::chunks::Chunks;
 use crate::sync::snapshot::compare::Comparison;
 use crate::sync::snapshot::trailer::Trailer;
+use crate::sync::table::BulkEntry;
 
 /// A download is aborted after this time without a frame, so that another peer can send a snapshot.
 const IDLE_MS: u64 = 30_000;

@@ -17,9 +17,9 @@ use crate::state::live_tree::Range;
 use crate::store::format::decode_dot;
 use crate::store::{Store, StoreError, Table};
 use crate::sync::end::End;
-use crate::sync::frame::{BulkEntry, Table as Columns};
 use crate::sync::message::{Accept, BulkAsk, BulkChunk, BulkHeads, Compare, Key, Message, Offer, Offered};
 use crate::sync::snapshot::compare;
+use crate::sync::table::{BulkEntry, Table as Columns};
 use crate::tree;
 
 /// Maximum number of replicas in an `Offer`. A wider vector takes `BulkOffer` and `BulkAsk`.

@@ -2,8 +2,8 @@
 
 use super::*;
 use crate::row::{Entry, ReadRows, WriteRows};
-use crate::sync::frame::{Row, WirePut};
 use crate::sync::hashed::{name, restore};
+use crate::sync::table::{Row, WirePut};
 
 fn object() -> Object {
     Object::new(Kind(201), "h").unwrap()

@@ -6,7 +6,7 @@ use alloc::vec::Vec;
 
 use crate::codec::number::{apart, difference, push};
 use crate::limits::{FRAME_NAMED, MENTIONS};
-use crate::sync::frame::column::{Columns, Numbers, append};
+use crate::sync::table::column::{Columns, Numbers, append};
 
 /// The rows that one row mentions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -33,9 +33,9 @@ use crate::limits::{
     DELTA_KILL_RUNS, DELTA_PUTS, DEPS, FRAME_BYTES, FRAME_DELTAS, FRAME_NAMED, KEY_BYTES, PAYLOAD_BYTES,
 };
 use crate::row::{Payload, RowKey, Runs};
-use crate::sync::frame::column::{Columnar, Columns, Numbers, Texts, TextsRead, Times, append};
-use crate::sync::frame::mentions::{self, Mentions};
 use crate::sync::hashed;
+use crate::sync::table::column::{Columnar, Columns, Numbers, Texts, TextsRead, Times, append};
+use crate::sync::table::mentions::{self, Mentions};
 
 /// A delta in a frame. The receiver restores its canonical bytes with the frame's runs and replica names.
 #[derive(Clone, Debug, PartialEq, Eq)]

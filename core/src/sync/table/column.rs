@@ -16,9 +16,9 @@ use core::ops::Deref;
 use serde::de::{self, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::codec::common_prefix;
 use crate::codec::number::{apart, difference, push, take};
 use crate::limits::FRAME_BYTES;
-use crate::sync::frame::matches::common_prefix;
 
 /// Items that are written as columns.
 pub(crate) trait Columnar: Sized {

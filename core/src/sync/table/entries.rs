@@ -6,8 +6,8 @@ use alloc::vec::Vec;
 use crate::codec::number::push;
 use crate::limits::{CHUNK_ENTRIES, FRAME_BYTES, KEY_BYTES, PAYLOAD_BYTES};
 use crate::row::{Payload, RowKey};
-use crate::sync::frame::column::{Columnar, Columns, Texts, Times};
 use crate::sync::hashed;
+use crate::sync::table::column::{Columnar, Columns, Texts, Times};
 
 /// A live entry of the chunk's replica. Entries are sorted by seq.
 #[derive(Clone, Debug, PartialEq, Eq)]
