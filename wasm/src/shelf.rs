@@ -15,6 +15,7 @@ use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 
 use crate::error::{Result, fail};
+use crate::task::next_task;
 
 #[wasm_bindgen(typescript_custom_section)]
 const TYPES: &str = r#"
@@ -70,11 +71,34 @@ impl Journal for Records {
         &self,
         record: Vec<u8>,
     ) -> futures::future::BoxFuture<'static, std::result::Result<(), StoreError>> {
-        let promise = self.0.0.append(&self.1.to_string(), Uint8Array::from(&record[..]));
-        let kept = async move { JsFuture::from(promise?).await };
+        let (page, space) = (self.0.clone(), self.1.to_string());
+        // A short record is passed on at once, so that it is stored even if the page closes in this task.
+        let started =
+            (record.len() <= SLICE_BYTES).then(|| page.0.append(&space, Uint8Array::from(&record[..])));
+        let kept = async move {
+            let promise = match started {
+                Some(promise) => promise,
+                None => page.0.append(&space, copy_in_slices(record).await),
+            };
+            JsFuture::from(promise?).await
+        };
         let kept = async move { kept.await.map(drop).map_err(|error| store_error(&error)) };
         Box::pin(SendWrapper::new(kept))
     }
+}
+
+/// Bytes of a record that one task copies out of the module.
+const SLICE_BYTES: usize = 2 * 1024 * 1024;
+
+#[allow(clippy::cast_possible_truncation, reason = "the module has less than 4 GiB")]
+async fn copy_in_slices(record: Vec<u8>) -> Uint8Array {
+    let copy = Uint8Array::new_with_length(record.len() as u32);
+    for (number, slice) in record.chunks(SLICE_BYTES).enumerate() {
+        let start = number * SLICE_BYTES;
+        copy.subarray(start as u32, (start + slice.len()) as u32).copy_from(slice);
+        next_task().await;
+    }
+    copy
 }
 
 impl Shelf for Page {

@@ -20,7 +20,7 @@ pub fn yield_by(next: Function) {
     NEXT_TASK.get_or_init(|| || Box::pin(SendWrapper::new(next_task())));
 }
 
-async fn next_task() {
+pub(crate) async fn next_task() {
     if let Some(Ok(promise)) = NEXT.with(|next| next.get().map(|next| next.call0(&JsValue::UNDEFINED))) {
         // The work goes on either way.
         let _ = JsFuture::from(promise.unchecked_into::<Promise>()).await;

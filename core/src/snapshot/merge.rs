@@ -15,7 +15,7 @@ use crate::id::{DeviceKey, Dot, ReplicaId, Signature};
 use crate::identity::Identity;
 use crate::planted::Rule;
 use crate::replica::{Space, Step};
-use crate::row::merge::{self, Loss};
+use crate::row::merge::{self, Loss, Span};
 use crate::row::{Carry, Delta, Entry, Named, Payload, RowKey};
 use crate::snapshot::incoming::{BulkHead, Incoming};
 use crate::state::{Applied, Writers, stage};
@@ -23,6 +23,8 @@ use crate::store::{Merge, MergeStep, Merged, STORE_FORMAT, Store, StoreError, Wr
 
 /// Changed keys after which a merge writes them into the transaction.
 const FLUSH_KEYS: usize = 4096;
+/// Most spans of dead entries in one step.
+const STEP_SPANS: usize = 256;
 /// Most rows that the result of a merge lists.
 const LISTED_ROWS: usize = 16_384;
 
@@ -96,11 +98,15 @@ impl Merge for SnapshotMerge {
         if !space.planted.keeps(Rule::IndexOfBulk) {
             space.overlay.indexes.set(Vec::new());
         }
-        let (mut run, mut from) =
-            (Run { plan: self, space, merged: Merged::default(), inserted: 0 }, Some(Vec::new()));
+        let mut run = Run { plan: self, space, merged: Merged::default(), inserted: 0 };
+        let mut spans = merge::spans(&self.incoming.theirs);
+        let (mut from, mut span) = (Some(Vec::new()), spans.next());
         Ok(Box::new(move || {
-            let Some(key) = &from else { return run.finish().map(Some) };
-            from = run.insert_page(key)?;
+            match (&from, span) {
+                (Some(key), _) => from = run.insert_page(key)?,
+                (None, Some(first)) => span = run.remove_page(first, &mut spans)?,
+                (None, None) => return run.finish().map(Some),
+            }
             Ok(None)
         }))
     }
@@ -140,22 +146,35 @@ impl Run<'_> {
         Ok(next)
     }
 
-    /// The clauses that follow once all staged entries are live.
+    /// (b): removes dead entries, from one page of a long span or from some short spans. Returns the span that is next.
+    fn remove_page(
+        &mut self,
+        mut span: Span,
+        rest: &mut dyn Iterator<Item = Span>,
+    ) -> Result<Option<Span>, StoreError> {
+        let (theirs, planted) = (&self.plan.incoming.theirs, self.space.planted);
+        for _ in 0..STEP_SPANS {
+            let has_more =
+                self.space.with_rows(None, |rows| merge::remove_dead(rows, theirs, &mut span, planted))?;
+            if has_more || self.space.overlay.changes().len() >= FLUSH_KEYS {
+                self.flush()?;
+            }
+            if has_more {
+                break;
+            }
+            let Some(next) = rest.next() else { return Ok(None) };
+            span = next;
+        }
+        Ok(Some(span))
+    }
+
+    /// The clauses that follow once the entries are merged.
     fn finish(&mut self) -> Result<Merged, StoreError> {
         let (SnapshotMerge { incoming, steps, wanted, now, .. }, planted) = (self.plan, self.space.planted);
         let (theirs, mine) = (&incoming.theirs, self.space.heads.vector());
         if self.inserted != *wanted && planted.keeps(Rule::H1OneCommit) && planted.keeps(Rule::AInsertIfSame)
         {
             return Err(StoreError::Damaged("entries of an unfinished sync are missing".into()));
-        }
-        // (b): removes the dead entries.
-        for mut span in merge::spans(theirs) {
-            while self.space.with_rows(None, |rows| merge::remove_dead(rows, theirs, &mut span, planted))? {
-                self.flush()?;
-            }
-            if self.space.overlay.changes().len() >= FLUSH_KEYS {
-                self.flush()?;
-            }
         }
         let space = &mut self.space;
         space.forks.suspects.clear();

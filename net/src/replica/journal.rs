@@ -46,6 +46,11 @@ impl Record {
         Self { bytes, check }
     }
 
+    /// Makes room at once. Growing copies the record, which blocks a page if it has many megabytes.
+    pub(super) fn reserve(&mut self, bytes: usize) {
+        self.bytes.reserve(bytes + CHECK);
+    }
+
     pub(super) fn push(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
         let bytes = |bytes: &[u8]| Bytes::new(bytes.to_vec()).expect("no key and no value has 4 GiB");
         let change = codec::encode(&(table as u8, bytes(key), value.map(bytes)));

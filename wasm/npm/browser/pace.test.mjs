@@ -51,7 +51,7 @@ async function largeRecord() {
   const storage = await openDatabase("pieces", () => {});
   IDBObjectStore.prototype.add = function (value, key) {
     const request = add.call(this, value, key);
-    if (sizes.push(value.length) === 5) this.transaction.abort();
+    if (sizes.push(value.length) === 11) this.transaction.abort();
     return request;
   };
   await storage.append("space", record);
@@ -67,5 +67,5 @@ async function largeRecord() {
 test("a large record is stored in pieces, all of them or none", async (t) => {
   const { server, launch } = await set(t);
   const it = await page(t, await launch(), server.url);
-  assert.deepEqual(await it.evaluate(largeRecord), { most: 2 ** 22, failure: "STORAGE", lengths: [9_000_000, 1], isSame: true });
+  assert.deepEqual(await it.evaluate(largeRecord), { most: 2 ** 20, failure: "STORAGE", lengths: [9_000_000, 1], isSame: true });
 });

@@ -27,13 +27,16 @@ const STORES = ["meta", "records", "facts"] as const;
 /** All keys that begin with a space: numbers sort before text, and text before arrays. */
 const all = (space: string): IDBKeyRange => IDBKeyRange.bound([space], [space, []]);
 
-/** Bytes of a record that one task stores. The browser copies and compresses a value before `add` returns. */
-const PIECE = 4 * 1024 * 1024;
+/** The longest record that is stored whole, as release 0.1.0 expects. */
+const WHOLE = 4 * 1024 * 1024;
+/** Bytes of a longer record that one task stores. The browser copies and compresses a value before `add` returns. */
+const PIECE = 1024 * 1024;
 
 /** Adds a record. Its later pieces have their offset as a third part of the key. */
 function addInPieces(store: IDBObjectStore, key: [string, number], record: Uint8Array, from = 0): void {
-  const request = store.add(record.slice(from, from + PIECE), from === 0 ? key : [...key, from]);
-  if (from + PIECE < record.length) request.onsuccess = () => addInPieces(store, key, record, from + PIECE);
+  const end = from + (record.length > WHOLE ? PIECE : WHOLE);
+  const request = store.add(record.slice(from, end), from === 0 ? key : [...key, from]);
+  if (end < record.length) request.onsuccess = () => addInPieces(store, key, record, end);
 }
 
 function joined(pieces: Uint8Array[]): Uint8Array {

@@ -17,6 +17,8 @@ use crate::replica::storage::{Committer, Storage};
 
 /// Bytes of the journal record that one slice encodes.
 const SLICE_BYTES: usize = 256 * 1024;
+/// What a record adds to the key and value of a change.
+const FRAMING_BYTES: usize = 8;
 
 /// Makes a commit with a merge durable. Returns a commit with nothing left to apply, and the merged copy.
 pub(super) async fn commit(shared: Arc<Shared>, committer: Committer, commit: Commit) -> Finished {
@@ -67,6 +69,12 @@ async fn write(mut draft: Draft, mut commit: Commit) -> Result<(Merged, Draft), 
 
 async fn encode(changes: Latest) -> Vec<u8> {
     let (mut record, mut bytes) = (Record::new(changes.len()), 0);
+    record.reserve(
+        changes
+            .iter()
+            .map(|((_, key), value)| key.len() + value.as_ref().map_or(0, Vec::len) + FRAMING_BYTES)
+            .sum(),
+    );
     for ((table, key), value) in changes {
         record.push(table, &key, value.as_deref());
         bytes += key.len() + value.map_or(0, |value| value.len());
