@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 use crate::boundary::{Event, Now};
 use crate::clock::Timestamp;
 use crate::id::{Chain, DeviceKey, Dot, ReplicaId, cut};
-use crate::identity::signed_head;
+use crate::identity::{SignedHash, signed_head};
 use crate::limits::GATHERED_BYTES;
 use crate::planted::Rule;
 use crate::replica::space::Space;
@@ -156,15 +156,22 @@ impl<S: Store> Space<S> {
 
     /// Whether the last signature of each replica in a prefix is valid.
     fn signatures_hold<'a>(&self, prefix: impl DoubleEndedIterator<Item = &'a Received>) -> bool {
-        let mut checked = BTreeSet::new();
-        prefix.rev().all(|received| {
-            let replica = received.delta.replica;
-            if !checked.insert(replica) {
-                return true;
-            }
+        let (mut checked, mut batch) = (BTreeSet::new(), Vec::new());
+        for Received { delta, chain, signature, vouched, device, nonce, .. } in prefix.rev() {
             // A known delta needs no signature.
-            received.delta.last_seq() <= self.heads.seq(&replica) || self.signs(received)
-        })
+            if !checked.insert(delta.replica) || delta.last_seq() <= self.heads.seq(&delta.replica) {
+                continue;
+            }
+            if !self.permissions.is_granted(device, nonce) {
+                return false;
+            }
+            if !vouched {
+                let Some(signature) = *signature else { return false };
+                let hash = signed_head(&self.id, &delta.replica, delta.last_seq(), chain);
+                batch.push(SignedHash { key: *device, hash, signature });
+            }
+        }
+        !self.identity.verify_batch(&batch).contains(&false)
     }
 
     /// The evidence that a run gives of its author's other history.
