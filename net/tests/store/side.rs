@@ -31,13 +31,13 @@ fn found(path: &Path) -> [bool; 2] {
 
 #[test]
 fn whole_records_survive_a_crash() {
-    let flip = |bytes: &mut Vec<u8>| *bytes.iter_mut().nth_back(10).unwrap() ^= 1;
-    let damages: [(&dyn Fn(&mut Vec<u8>), _); 5] = [
-        (&|_| {}, [true, true]),
-        (&|bytes| bytes.extend([0xff; 20]), [true, true]),
-        (&|bytes| bytes.truncate(bytes.len() - 1), [true, false]),
-        (&flip, [true, false]),
-        (&|bytes| bytes.truncate(3), [false, false]),
+    type Damage = fn(&mut Vec<u8>);
+    let damages: [(Damage, _); 5] = [
+        (|_| {}, [true, true]),
+        (|bytes| bytes.extend([0xff; 20]), [true, true]),
+        (|bytes| bytes.truncate(bytes.len() - 1), [true, false]),
+        (|bytes| *bytes.iter_mut().nth_back(10).unwrap() ^= 1, [true, false]),
+        (|bytes| bytes.truncate(3), [false, false]),
     ];
     for (number, (damage, wanted)) in damages.into_iter().enumerate() {
         let folder = tempfile::tempdir().unwrap();

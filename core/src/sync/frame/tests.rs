@@ -158,7 +158,7 @@ fn streams_are_as_short_as_those_of_a_general_encoder() {
     let digits: Vec<u8> = (0..2000).flat_map(hex).collect();
     assert!(deflated_size(&digits) < digits.len() * 51 / 100);
     // Matches are found again after a column without any.
-    let text = include_bytes!("deltas.rs");
+    let text = include_bytes!("../table/deltas.rs");
     let repeated: Vec<u8> = (0..2000_u64).flat_map(|n| hex(n * n % 101)).collect();
     for bytes in [text.to_vec(), [&digits, &text[..]].concat(), [digits, repeated].concat()] {
         let (own, general) = (deflated_size(&bytes), miniz_oxide::deflate::compress_to_vec(&bytes, 6).len());
