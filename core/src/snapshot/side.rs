@@ -1,7 +1,7 @@
 //! Local writes during a long merge. The merge occupies the store's only writer, so the host saves them beside it.
 //!
 //! A long merge takes three commits. The first has all earlier changes, the second only the merge, and the third the deltas
-//! that were applied meanwhile. During the second, the host saves those deltas as side records. They fit the store whether
+//! that were applied since the first. During the second, the host saves those deltas as side records. They fit the store whether
 //! or not the merge is in it, so they are applied again after a crash, or when the third commit fails.
 
 use alloc::vec::Vec;

@@ -1,4 +1,4 @@
-//! A commit that merges a snapshot, and the local writes that are saved beside it meanwhile.
+//! A commit that merges a snapshot, and the local writes that are saved beside it.
 
 use std::pin::Pin;
 use std::sync::Arc;
