@@ -1,8 +1,11 @@
 // Background work leaves the page time to draw and to take input. scripts/large.mjs measures it.
 import assert from "node:assert/strict";
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
 import { test } from "node:test";
 
-import { BOARD, page, set } from "./harness.mjs";
+import { BOARD, kill, page, profile, set, until } from "./harness.mjs";
+import { Hub } from "./hub.mjs";
 
 /** Runs in the page. Each poll wakes the next one. Returns the most polls that ran in one task. */
 async function longestRun() {
@@ -68,4 +71,37 @@ test("a large record is stored in pieces, all of them or none", async (t) => {
   const { server, launch } = await set(t);
   const it = await page(t, await launch(), server.url);
   assert.deepEqual(await it.evaluate(largeRecord), { most: 2 ** 20, failure: "STORAGE", lengths: [9_000_000, 1], isSame: true });
+});
+
+/** Runs in the page. Writes when a long merge begins, and stores nothing after that write. Returns the rows that it shows then. */
+async function writeDuringMerge(ticket) {
+  const [{ add }, begun] = [IDBObjectStore.prototype, Promise.withResolvers()];
+  IDBObjectStore.prototype.add = function (value, key) {
+    if (value instanceof Uint8Array && new TextDecoder().decode(value.subarray(0, 1000)).includes("side")) begun.resolve();
+    return add.call(this, value, key);
+  };
+  const db = await rejoin.open({ name: "test-0" });
+  const board = await db.join(ticket, { likes: rejoin.counter(), tasks: rejoin.map() });
+  await begun.promise;
+  await board.likes.add(1);
+  IDBDatabase.prototype.transaction = () => {
+    throw new DOMException("the power is off");
+  };
+  return board.tasks.size;
+}
+
+// Regression: an awaited write waited for the whole merge of a first sync.
+test("a write during a long merge is stored before it, and survives a crash", async (t) => {
+  const [hub, file, { server, launch }] = [await Hub.empty(t), join(await profile(t), "rows.json"), await set(t)];
+  // These rows do not fit into the node's log, so it sends a snapshot.
+  await writeFile(file, JSON.stringify(Object.fromEntries(Array.from({ length: 3000 }, (_, n) => [`task-${n}`, ".".repeat(3000)]))));
+  await hub.run("new", "board");
+  await hub.run("import", "board/tasks", file, "--kind", "map");
+  await hub.serve();
+  const [{ ticket }, browser] = [await hub.run("ticket", "board"), await launch()];
+  assert.equal(await (await page(t, browser, server.url)).evaluate(writeDuringMerge, ticket), 0);
+  await kill(browser);
+  const again = await page(t, await launch(), server.url);
+  assert.equal(await again.evaluate(`(${BOARD})()`), 1);
+  await until(again, "board.tasks.size === 3000 && board.likes.value === 1");
 });
