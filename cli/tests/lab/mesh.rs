@@ -159,6 +159,7 @@ async fn every_device_at_a_hub_syncs() {
     let (begin, cpu) = report("one write has reached all in its space", begin, cpu);
     let writes = devices.iter().map(|(_, space)| space.counter("likes").add(1).confirmed(1, PATIENCE));
     join_all(writes).await.into_iter().for_each(|confirmed| confirmed.expect("the hub has it"));
+    report("all have written at once, and the hub has all", begin, cpu);
     all_see(1 + i64::try_from(count.div_ceil(spaces)).expect("small")).await;
-    report("all have written at once, and seen all", begin, cpu);
+    report("and all have seen all", begin, cpu);
 }

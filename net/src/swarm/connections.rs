@@ -17,6 +17,10 @@ use crate::network::address::is_relayed;
 
 /// A connection is dead after this much silence at the latest, or after three heartbeats if that is longer.
 const LONGEST_SILENCE: Duration = Duration::from_secs(9);
+/// If more connections than this are late at once while others answer, overload is likelier than so many dead links.
+/// Closing them would add the work of reconnecting, which can keep the overload going. So they get [`CROWD_SILENCE`].
+const CROWD: usize = 32;
+const CROWD_SILENCE: Duration = Duration::from_secs(60);
 /// The longest time between two checks.
 const CHECK_EVERY: Duration = Duration::from_millis(500);
 
@@ -32,6 +36,10 @@ struct Connection {
 impl Connection {
     fn is_relayed(&self) -> bool {
         is_relayed(&self.connected.address)
+    }
+
+    fn silence(&self, now: Duration) -> Duration {
+        now.saturating_sub(self.detector.last_heard().max(self.active_at))
     }
 
     /// Other bytes count as an answer, but the detector does not learn from their timing.
@@ -130,9 +138,13 @@ impl Connections {
 
     fn dead_at(&self, now: Duration) -> Vec<(PeerId, ConnectionId)> {
         let longest = LONGEST_SILENCE.max(self.heartbeat.saturating_mul(3));
-        let all =
-            self.by_peer.iter().flat_map(|(peer, all)| all.iter().map(move |connection| (peer, connection)));
-        all.filter(|(_, it)| it.is_dead(now, longest)).map(|(peer, it)| (*peer, it.id)).collect()
+        let all = || {
+            self.by_peer.iter().flat_map(|(peer, all)| all.iter().map(move |connection| (peer, connection)))
+        };
+        let late = all().filter(|(_, it)| it.silence(now) > self.heartbeat.saturating_mul(2)).count();
+        let least = if late > CROWD && late < self.count { CROWD_SILENCE } else { Duration::ZERO };
+        let dead = all().filter(|(_, it)| it.silence(now) >= least && it.is_dead(now, longest));
+        dead.map(|(peer, it)| (*peer, it.id)).collect()
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -243,6 +255,22 @@ mod tests {
         all.add(peer, second, connected("/ip4/127.0.0.1/tcp/2/ws", true));
         all.note_active(&peer, SECOND * 90);
         assert_eq!(all.dead_at(SECOND * 90), [(peer, first), (peer, second)], "either may have brought them");
+    }
+
+    /// A hub closed the connections of a thousand busy devices, and their reconnections kept all of them busy.
+    #[test]
+    fn a_crowd_that_falls_silent_gets_a_minute_unless_all_are_silent() {
+        let dead = |silent: usize, is_one_heard: bool, seconds: u32| {
+            let (mut all, heard, _) = with_one(SECOND * 3);
+            for id in (0..silent).map(|number| ConnectionId::new_unchecked(10 + number)) {
+                all.add(PeerId::random(), id, connected("/ip4/127.0.0.1/tcp/2", false));
+            }
+            all.note_active(&heard, if is_one_heard { SECOND * seconds } else { Duration::ZERO });
+            all.dead_at(SECOND * seconds).len()
+        };
+        assert_eq!(dead(CROWD, true, 10), CROWD);
+        assert_eq!([59, 61].map(|seconds| dead(CROWD + 1, true, seconds)), [0, CROWD + 1]);
+        assert_eq!(dead(1000, false, 10), 1001, "the cable of this device");
     }
 
     #[test]
