@@ -9,3 +9,10 @@ pub(crate) fn gather<C: Default + Extend<T>, T>(items: impl IntoIterator<Item = 
     all.extend(items);
     all
 }
+
+/// For items in order. Outside a page it uses `collect`, which then needs no search for each item.
+pub(crate) fn gather_sorted<C: Default + Extend<T> + FromIterator<T>, T>(
+    items: impl Iterator<Item = T>,
+) -> C {
+    if cfg!(target_family = "wasm") { gather(items) } else { items.collect() }
+}

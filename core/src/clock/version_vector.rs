@@ -4,9 +4,11 @@
 //! and is not live was killed, and no tombstone is needed.
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
+use crate::gather::gather_sorted;
 use crate::id::{Dot, ReplicaId, VectorDigest, cut, domain, hash};
 
 /// How two histories relate.
@@ -35,6 +37,11 @@ impl VersionVector {
         Self(BTreeMap::new())
     }
 
+    /// The vector of entries that are in id order.
+    pub(crate) fn of_sorted(entries: impl Iterator<Item = (ReplicaId, u64)>) -> Self {
+        Self(gather_sorted(entries.filter(|(_, seq)| *seq > 0)))
+    }
+
     /// How many dots of `replica` are known; 0 when it is unknown.
     pub fn seq(&self, replica: &ReplicaId) -> u64 {
         self.0.get(replica).copied().unwrap_or(0)
@@ -54,24 +61,39 @@ impl VersionVector {
 
     /// Counts every dot of `replica` up to `seq` as received. The count never decreases.
     pub fn observe(&mut self, replica: ReplicaId, seq: u64) {
-        if seq > self.seq(&replica) {
-            self.0.insert(replica, seq);
+        if seq > 0 {
+            let known = self.0.entry(replica).or_insert(0);
+            *known = seq.max(*known);
         }
     }
 
     /// The least vector that covers both.
     pub fn merge(&mut self, other: &Self) {
-        other.iter().for_each(|(replica, seq)| self.observe(replica, seq));
+        if self.is_empty() {
+            return self.clone_from(other);
+        }
+        let news: Vec<_> = self.lacks(other).collect();
+        news.into_iter().for_each(|(replica, seq, _)| self.observe(replica, seq));
+    }
+
+    /// The replicas of which `other` has more, each with its count there and here. One pass, because a hub compares wide vectors for each peer.
+    fn lacks<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = (ReplicaId, u64, u64)> + 'a {
+        let mut own = self.iter().peekable();
+        other.iter().filter_map(move |(replica, seq)| {
+            while own.next_if(|(id, _)| *id < replica).is_some() {}
+            let known = own.next_if(|(id, _)| *id == replica).map_or(0, |(_, known)| known);
+            (known < seq).then_some((replica, seq, known))
+        })
     }
 
     /// Whether everything in `other` is known here.
     pub fn covers(&self, other: &Self) -> bool {
-        other.iter().all(|(replica, seq)| self.seq(&replica) >= seq)
+        self.missing(other) == 0
     }
 
     /// How many dots of `other` are unknown here.
     pub fn missing(&self, other: &Self) -> u64 {
-        other.iter().fold(0, |sum, (replica, seq)| sum.saturating_add(seq.saturating_sub(self.seq(&replica))))
+        self.lacks(other).fold(0, |sum, (_, seq, known)| sum.saturating_add(seq - known))
     }
 
     /// How the history of `self` relates to that of `other`.
@@ -141,6 +163,14 @@ mod tests {
             ba.merge(&a);
             let tight = ab.iter().all(|(r, n)| n == a.seq(&r).max(b.seq(&r)));
             ab == ba && ab.digest() == ba.digest() && ab.covers(&a) && ab.covers(&b) && tight
+        }
+
+        fn missing_counts_the_dots_that_a_merge_adds(a: Vec<u8>, b: Vec<u8>) -> bool {
+            let (a, b) = (vector(&a), vector(&b));
+            let mut both = a.clone();
+            both.merge(&b);
+            let dots = |vector: &VersionVector| vector.iter().map(|(_, seq)| seq).sum::<u64>();
+            both == a.iter().chain(b.iter()).collect() && a.missing(&b) == dots(&both) - dots(&a)
         }
 
         fn compare_is_antisymmetric(a: (u8, u8), b: (u8, u8)) -> bool {

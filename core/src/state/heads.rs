@@ -193,7 +193,7 @@ impl Heads {
     }
 
     pub(crate) fn vector(&self) -> VersionVector {
-        self.0.iter().map(|(replica, head)| (*replica, head.seq)).collect()
+        VersionVector::of_sorted(self.0.iter().map(|(replica, head)| (*replica, head.seq)))
     }
 
     pub(crate) fn digest(&self) -> VectorDigest {

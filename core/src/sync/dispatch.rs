@@ -74,6 +74,7 @@ impl Session {
         if self.peer.has_greeted {
             self.send_snapshot(cx)?;
             self.send_log(cx)?;
+            self.schedule.skip_if_unanswered(cx.config, cx.now);
             if self.schedule.is_due(cx.space, cx.now) {
                 self.send_hello(cx)?;
             }

@@ -60,3 +60,23 @@ fn reports_put_the_hello_off_but_never_cancel_it() {
         assert_eq!(*latest.get_or_insert(due), due, "further reports do not extend it");
     }
 }
+
+/// A hub greeted each of a thousand overloaded devices every two seconds, and they never caught up with the answers.
+#[test]
+fn a_silent_peer_gets_few_routine_hellos() {
+    let mut pair = connected();
+    let period = pair.engines[0].config.anti_entropy_ms;
+    write(&mut pair.engines[0], 1, "lost by gossip");
+    pair.drain(0);
+    let hellos_in = |pair: &mut Pair, periods: core::ops::Range<u64>| {
+        for number in periods {
+            pair.engines[0].handle(Now { mono_ms: NOW.mono_ms + number * period, ..NOW }, Input::Tick);
+            pair.drain(0);
+        }
+        pair.wire.len()
+    };
+    assert_eq!(hellos_in(&mut pair, 1..17), 1);
+    assert_eq!(hellos_in(&mut pair, 17..20), 2, "it does not wait for ever");
+    pair.carry(1, |_, _| {});
+    pair.check_same();
+}

@@ -80,10 +80,9 @@ impl Key {
 
     /// One entry's share in a sum over a vector.
     pub(crate) fn share(self, replica: &ReplicaId, head: &Head) -> u64 {
-        let parts =
-            [replica.as_bytes().as_slice(), &head.seq.to_le_bytes(), &head.chain.0, &[head.forked.into()]]
-                .concat();
-        u64::from_le_bytes(self.tag(5, &parts))
+        let (seq, forked) = (head.seq.to_le_bytes(), [head.forked.into()]);
+        let parts: [&[u8]; 6] = [&self.0, &[5], replica.as_bytes(), &seq, &head.chain.0, &forked];
+        u64::from_le_bytes(cut(&hash(domain::SESSION, &parts)))
     }
 
     pub(crate) fn node(self, hash: &[u8; 32]) -> Tag {

@@ -10,6 +10,8 @@ use crate::store::Store;
 
 /// Reports postpone a hello for 150 to 300 periods of anti-entropy.
 const TRUSTED_PERIODS: u64 = 150;
+/// A routine hello waits for the answer to the previous one, for up to this many periods.
+const ANSWER_PERIODS: u64 = 16;
 /// Minimum time between two hellos that report dropped data.
 const DROP_PAUSE_MS: u64 = 500;
 
@@ -24,6 +26,8 @@ pub(crate) struct Schedule {
     reported: Option<u64>,
     /// The latest time to which reports can postpone the hello.
     trusted_until: Option<u64>,
+    /// When the last hello that still awaits its answer was sent.
+    asked_at: Option<u64>,
     /// The next hello reports dropped data.
     dropped: bool,
     /// When such a hello was last due.
@@ -40,9 +44,26 @@ impl Schedule {
         is_durable && self.hello_at.is_some_and(|at| at <= now.mono_ms)
     }
 
+    /// Drops a routine hello that is due while the peer has not answered the last one. Each would add work to a peer that is behind.
+    pub(crate) fn skip_if_unanswered(&mut self, config: &Config, now: Now) {
+        let patience = config.anti_entropy_ms.saturating_mul(ANSWER_PERIODS);
+        let is_waiting = self.asked_at.is_some_and(|at| now.mono_ms < at.saturating_add(patience));
+        if is_waiting && self.is_routine() && !self.dropped {
+            self.hello_at.take_if(|at| *at <= now.mono_ms);
+        }
+    }
+
+    pub(crate) const fn on_asked(&mut self, now: Now) {
+        self.asked_at = Some(now.mono_ms);
+    }
+
+    pub(crate) const fn on_answered(&mut self) {
+        self.asked_at = None;
+    }
+
     /// Schedules a hello for the moment when `generation` is durable.
     pub(crate) fn hello_soon(&mut self, now: Now, generation: u64) {
-        self.hello_at = Some(now.mono_ms);
+        (self.hello_at, self.routine_at) = (Some(now.mono_ms), None);
         self.min_generation = self.min_generation.max(generation);
     }
 

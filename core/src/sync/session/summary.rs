@@ -189,9 +189,12 @@ fn sum_without<S: Store>(
     key: Key,
     skip: impl Fn(&ReplicaId) -> bool,
 ) -> (VersionVector, Sum) {
-    let heads = || space.durable.heads.iter().filter(|(id, _)| !skip(id));
-    let sum = heads().fold(0_u64, |sum, (id, head)| sum.wrapping_add(key.share(id, head)));
-    (heads().map(|(id, head)| (*id, head.seq)).collect(), Sum(sum))
+    let mut sum = 0_u64;
+    let heads = space.durable.heads.iter().filter(|(id, _)| !skip(id)).map(|(id, head)| {
+        sum = sum.wrapping_add(key.share(id, head));
+        (*id, head.seq)
+    });
+    (VersionVector::of_sorted(heads), Sum(sum))
 }
 
 pub(super) fn entry<S: Store>(space: &Space<S>, key: Key, replica: &ReplicaId) -> Option<VectorEntry> {

@@ -25,8 +25,11 @@ impl Session {
         self.peer.has_greeted = true;
         self.peer.hellos += 1;
         self.peer.is_volatile = hello.state.forgets;
-        if hello.reply && !self.schedule.has_dropped() {
-            self.inbox.close_gap();
+        if hello.reply {
+            self.schedule.on_answered();
+            if !self.schedule.has_dropped() {
+                self.inbox.close_gap();
+            }
         }
         if hello.state.dropped {
             self.reset_sending();

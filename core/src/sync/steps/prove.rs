@@ -28,6 +28,7 @@ impl Session {
     pub(crate) fn on_root<S: Store>(&mut self, cx: &mut Context<'_, S>, claim: Claim) -> Result<(), End> {
         let key = self.key()?;
         self.proof.on_claim(claim);
+        self.schedule.on_answered();
         let is_first = !core::mem::replace(&mut self.peer.has_greeted, true);
         if !self.proof.is_equal(cx.space, self.key)? {
             // A first `Root` answers an equal hello. It differs only if this side has committed since.

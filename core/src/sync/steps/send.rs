@@ -15,6 +15,7 @@ pub(super) fn removals_tag<S: Store>(space: &Space<S>, key: Key) -> Tag {
 impl Session {
     /// Sends a hello that asks for a reply.
     pub(crate) fn send_hello<S: Store>(&mut self, cx: &mut Context<'_, S>) -> Result<(), End> {
+        self.schedule.on_asked(cx.now);
         self.greet(cx, None)
     }
 
