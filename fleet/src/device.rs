@@ -20,8 +20,8 @@ use crate::placement::Place;
 use crate::protocol::{Link, PATIENCE, Request};
 
 const LOOK: Duration = Duration::from_millis(500);
-/// Each look visits every open space. The pause grows by one look for this many.
-const SPACES_PER_LOOK: usize = 50;
+/// A look visits every peer of every open space. The pause after it is at least this many times as long, which bounds its share of a core.
+const PAUSE_PER_LOOK: u32 = 100;
 /// The longest pause while a holder does not serve a space.
 const RETRY: Duration = Duration::from_secs(60);
 /// The pause while all holders serve a space, and after a peer has answered that it is no hub.
@@ -94,7 +94,7 @@ pub async fn follow(node: &Node) -> Infallible {
     let (mut trails, mut no_hubs) = (HashMap::<SpaceId, Trail>::new(), HashMap::<PeerId, Instant>::new());
     loop {
         no_hubs.retain(|_, at| at.elapsed() < REST);
-        let (mut before, mut due) = (std::mem::take(&mut trails), Vec::new());
+        let (mut before, mut due, begun) = (std::mem::take(&mut trails), Vec::new(), Instant::now());
         for space in node.open_spaces() {
             let Ok(mut peers) = space.summary().map(|summary| summary.peers) else { continue };
             peers.retain(|peer| peer.online && !no_hubs.contains_key(&peer.peer));
@@ -106,6 +106,7 @@ pub async fn follow(node: &Node) -> Infallible {
             }
             trails.insert(space.id(), trail);
         }
+        let pause = (begun.elapsed() * PAUSE_PER_LOOK).clamp(LOOK, RETRY);
         let asked = due.into_iter().map(|(space, peer, address)| ask(node, space, peer, address));
         let mut answers = stream::iter(asked.collect::<Vec<_>>()).buffer_unordered(AT_ONCE);
         while let Some((space, peer, outcome)) = answers.next().await {
@@ -117,8 +118,7 @@ pub async fn follow(node: &Node) -> Infallible {
                 (outcome, _) => debug!(?space, ?outcome, "the holders are not known"),
             }
         }
-        tokio::time::sleep(LOOK * u32::try_from(1 + trails.len() / SPACES_PER_LOOK).unwrap_or(u32::MAX))
-            .await;
+        tokio::time::sleep(pause).await;
     }
 }
 
