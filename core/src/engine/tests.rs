@@ -37,6 +37,7 @@ mod scans;
 mod side;
 mod signed;
 mod tokens;
+mod typing;
 mod undo;
 mod waiting;
 mod wire;
@@ -164,6 +165,25 @@ fn two_engines_meet_and_agree() {
         assert!(pair.closed.is_empty());
         pair.check_same();
     }
+}
+
+#[test]
+fn deferred_deltas_are_applied_by_a_call_of_their_own() {
+    let (mut pair, session) = (apart(1 << 20), SessionId(1));
+    pair.connect(1);
+    let mut deferred = 0;
+    while let Some((to, frame)) = pair.wire.pop_front() {
+        let engine = &mut pair.engines[to];
+        let before = engine.version_vector();
+        engine.defer_deltas(session);
+        engine.handle(NOW, Input::Received { session, frame });
+        assert_eq!(engine.version_vector(), before);
+        engine.apply_deferred(session);
+        deferred += before.missing(&engine.version_vector());
+        pair.drain(to);
+    }
+    assert_eq!(deferred, 5);
+    pair.check_same();
 }
 
 /// Regression: a frontier dot with seq 0 in a bulk sync caused a panic when the receiver sealed its next delta.

@@ -8,7 +8,7 @@ use crate::derived::index::{self, IndexSpec};
 use crate::id::{Dot, ReplicaId};
 use crate::replica::errors::ReadError;
 use crate::row::expiry::{is_expired, show_lasting};
-use crate::row::{DataError, Entry, Kind, Object, ReadRows, RowKey, VisitRows};
+use crate::row::{DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, VisitRows};
 use crate::state::Overlay;
 use crate::state::indexes::Reach;
 use crate::state::recent::RecentRows;
@@ -168,6 +168,13 @@ impl<S: Store> ReadRows for Reader<'_, S> {
     #[inline]
     fn visit_changed(&self, state: u64, visit: &mut dyn FnMut(&RowKey)) -> bool {
         self.changed_since(state).map(|keys| keys.for_each(visit)).is_some()
+    }
+
+    #[inline]
+    fn has_only_put(&self, state: u64, key: &RowKey, payload: &Payload) -> bool {
+        let is_put = |entry: &Entry| entry.payload == *payload && !is_expired(key, entry, self.wall_ms);
+        let row = self.overlay.changes().rows.newest(key).map(|number| self.overlay.live(number));
+        matches!(row, Some([entry]) if is_put(entry)) && self.overlay.recent.has_only(state, key)
     }
 
     fn scan(&self, object: &Object, from: &[u8], visit: VisitRows<'_>) -> Result<(), ReadError> {

@@ -158,6 +158,11 @@ impl<S: Store> ReadRows for Transaction<'_, S> {
         self.reader.visit_changed(state, visit)
     }
 
+    #[inline]
+    fn has_only_put(&self, state: u64, key: &RowKey, payload: &Payload) -> bool {
+        self.staged.len() == 0 && self.reader.has_only_put(state, key, payload)
+    }
+
     fn scan(&self, object: &Object, from: &[u8], visit: VisitRows<'_>) -> Result<(), WriteError> {
         let first = object.row(from).map_err(DataError::from)?;
         let scan = |visit: VisitRows<'_>| Ok(self.reader.scan(object, from, visit)?);

@@ -101,6 +101,13 @@ pub trait ReadRows {
         false
     }
 
+    /// Whether this row holds only `payload`, and no other row has changed since such a state. It may be `false` although both hold.
+    ///
+    /// A writer that repeats one row, as typing does, needs no other read to know that it is up to date.
+    fn has_only_put(&self, _state: u64, _key: &RowKey, _payload: &Payload) -> bool {
+        false
+    }
+
     /// Visits the live rows of an object below element `end`, or from its last one, in reverse key order, until the visitor
     /// breaks.
     fn scan_back(&self, object: &Object, end: Option<&[u8]>, visit: VisitRows<'_>)

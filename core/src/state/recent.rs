@@ -45,6 +45,17 @@ impl RecentRows {
         (self.start..=self.end).contains(&position).then_some(keys)
     }
 
+    /// Whether no row but `key` has changed from a position on.
+    #[inline]
+    pub(crate) fn has_only(&self, position: u64, key: &RowKey) -> bool {
+        // Neighbours have different keys, so the last two decide.
+        let allows = |back: usize| {
+            let item = self.keys.len().checked_sub(back).and_then(|at| self.keys.get(at));
+            item.is_none_or(|(end, changed)| *end <= position || changed == key)
+        };
+        (self.start..=self.end).contains(&position) && allows(1) && allows(2)
+    }
+
     #[inline]
     pub(crate) fn push(&mut self, key: &RowKey) {
         self.end += 1;
@@ -85,7 +96,10 @@ mod tests {
         assert_eq!(recent.since(end).unwrap().count(), 0);
         (0..=CAPACITY).for_each(|_| recent.push(&row(0)));
         assert!([end, end + 7].iter().all(|position| recent.since(*position).unwrap().eq([&row(0)])));
+        assert!(recent.has_only(end, &row(0)) && !recent.has_only(end, &row(1)));
+        assert!(!recent.has_only(end - 1, &row(0)) && !recent.has_only(0, &row(0)));
         recent.reset();
+        assert!(!recent.has_only(end, &row(0)));
         assert!(recent.since(end).is_none());
     }
 }

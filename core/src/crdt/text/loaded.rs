@@ -213,6 +213,19 @@ impl LoadedText {
 
     #[inline]
     fn follow<R: ReadRows>(&mut self, rows: &R, report: Option<&mut Report>) -> Result<bool, R::Error> {
+        // Between two keys, only the open note has changed.
+        if let (Some(state), Some((key, payload)), [unsure]) =
+            (self.state, &self.note.written, &self.unsure[..])
+            && unsure == key
+            && rows.has_only_put(state, key, payload)
+        {
+            self.state = rows.state_below();
+            return Ok(false);
+        }
+        self.read_changed(rows, report)
+    }
+
+    fn read_changed<R: ReadRows>(&mut self, rows: &R, report: Option<&mut Report>) -> Result<bool, R::Error> {
         let changed = self.changed(rows)?;
         self.confirm(rows);
         Ok(!changed.is_empty() && self.absorb(changed, report))
