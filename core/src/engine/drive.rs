@@ -117,6 +117,22 @@ impl<S: Store> Engine<S> {
         self.send_budget
     }
 
+    /// Makes a session only decode the deltas that it receives, until [`Self::apply_deferred`]. For a host that must not block.
+    pub fn defer_deltas(&mut self, session: SessionId) {
+        if let Some(session) = self.sessions.get_mut(&session) {
+            session.inbox.is_deferring = true;
+        }
+    }
+
+    /// Applies those deltas. Call it before the session's next frame.
+    pub fn apply_deferred(&mut self, session: SessionId) {
+        self.with_session(session, &mut |session, cx| {
+            session.inbox.is_deferring = false;
+            if session.inbox.is_empty() { Ok(()) } else { session.apply_frame(cx) }
+        });
+        self.retry_early();
+    }
+
     /// The store, so that the host can make a commit visible in it.
     pub fn store_mut(&mut self) -> &mut S {
         self.space.overlay.store_mut()

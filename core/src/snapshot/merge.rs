@@ -23,6 +23,8 @@ use crate::store::{Merge, MergeStep, Merged, STORE_FORMAT, Store, StoreError, Wr
 
 /// Changed keys after which a merge writes them into the transaction.
 const FLUSH_KEYS: usize = 4096;
+/// Most entries that one step inserts for a host that must not block.
+const STEP_ENTRIES: usize = 256;
 /// Most spans of dead entries in one step.
 const STEP_SPANS: usize = 256;
 /// Most rows that the result of a merge lists.
@@ -80,7 +82,7 @@ impl Carry for Passive {
 
 impl Merge for SnapshotMerge {
     fn run(&self, transaction: &mut dyn WriteStore) -> Result<Merged, StoreError> {
-        let mut step = self.steps(transaction)?;
+        let mut step = self.in_pages(transaction, stage::PAGE_ENTRIES)?;
         loop {
             if let Some(merged) = step()? {
                 return Ok(merged);
@@ -89,6 +91,20 @@ impl Merge for SnapshotMerge {
     }
 
     fn steps<'a>(&'a self, transaction: &'a mut dyn WriteStore) -> Result<MergeStep<'a>, StoreError> {
+        self.in_pages(transaction, STEP_ENTRIES)
+    }
+
+    fn vector(&self) -> VersionVector {
+        self.vector.clone()
+    }
+}
+
+impl SnapshotMerge {
+    fn in_pages<'a>(
+        &'a self,
+        transaction: &'a mut dyn WriteStore,
+        entries: usize,
+    ) -> Result<MergeStep<'a>, StoreError> {
         let (mut space, _) =
             Space::read(&self.config, Box::new(Passive), transaction, [0; 32], &Passive, Some(STORE_FORMAT))?;
         space.permissions.writers.clone_from(&self.writers);
@@ -103,16 +119,12 @@ impl Merge for SnapshotMerge {
         let (mut from, mut span) = (Some(Vec::new()), spans.next());
         Ok(Box::new(move || {
             match (&from, span) {
-                (Some(key), _) => from = run.insert_page(key)?,
+                (Some(key), _) => from = run.insert_page(key, entries)?,
                 (None, Some(first)) => span = run.remove_page(first, &mut spans)?,
                 (None, None) => return run.finish().map(Some),
             }
             Ok(None)
         }))
-    }
-
-    fn vector(&self) -> VersionVector {
-        self.vector.clone()
     }
 }
 
@@ -127,9 +139,10 @@ struct Run<'a> {
 
 impl Run<'_> {
     /// (a) and (f): moves one page of the stage into the rows. Returns where the next page starts.
-    fn insert_page(&mut self, from: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+    fn insert_page(&mut self, from: &[u8], most: usize) -> Result<Option<Vec<u8>>, StoreError> {
         let (space, theirs) = (&mut self.space, &self.plan.incoming.theirs);
-        let (stage::Page { entries, next }, planted) = (stage::page(&space.overlay, from)?, space.planted);
+        let (stage::Page { entries, next }, planted) =
+            (stage::page(&space.overlay, from, most)?, space.planted);
         for (_, entry) in &entries {
             if space.is_new(theirs, &entry.dot) {
                 self.inserted += 1;

@@ -12,7 +12,7 @@ use crate::store::format::{KeyedEntry, decode_keyed, malformed};
 use crate::store::{Store, StoreError, Table};
 
 /// Most entries in a page, and their bytes.
-const PAGE_ENTRIES: usize = 1024;
+pub(crate) const PAGE_ENTRIES: usize = 1024;
 const PAGE_BYTES: usize = 1024 * 1024;
 
 /// What memory knows about the table `stage`.
@@ -165,11 +165,11 @@ pub(crate) fn entry<S: Store>(
     overlay.get(Table::Stage, &dot.to_bytes())?.map(|value| decode_keyed(dot, &value)).transpose()
 }
 
-/// A page of the stage from a key on.
-pub(crate) fn page<S: Store>(overlay: &Overlay<S>, from: &[u8]) -> Result<Page, StoreError> {
+/// A page of the stage from a key on, with at most so many entries.
+pub(crate) fn page<S: Store>(overlay: &Overlay<S>, from: &[u8], most: usize) -> Result<Page, StoreError> {
     let (mut page, mut bytes) = (Page { entries: Vec::new(), next: None }, 0);
     overlay.scan(Table::Stage, from, &mut |key, value| {
-        if page.entries.len() == PAGE_ENTRIES || bytes > PAGE_BYTES {
+        if page.entries.len() == most || bytes > PAGE_BYTES {
             page.next = Some(key.to_vec());
             return Ok(false);
         }
@@ -187,7 +187,7 @@ pub(crate) fn visit<S: Store>(
 ) -> Result<(), StoreError> {
     let mut from = Some(Vec::new());
     while let Some(first) = from {
-        let Page { entries, next } = page(overlay, &first)?;
+        let Page { entries, next } = page(overlay, &first, PAGE_ENTRIES)?;
         entries.iter().try_for_each(|(key, entry)| visit(key, entry))?;
         from = next;
     }

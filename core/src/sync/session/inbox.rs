@@ -25,6 +25,8 @@ pub(crate) struct Inbox {
     overlaps: bool,
     /// The peer may have sent frames before it learned of a drop, so earlier deltas may be missing.
     has_gap: bool,
+    /// The host applies the next frame's deltas with a call of its own.
+    pub(crate) is_deferring: bool,
     /// This side has sent `Keys`.
     wants_keys: bool,
     /// The state at the last retry: arrivals, the commit being gathered, and the durable generation.

@@ -18,12 +18,8 @@ impl Session {
         let key = self.key()?;
         let names = self.names.current(cx.space, key);
         match self.inbox.enqueue(cx.space, &mut self.peer, (key, names), frame) {
-            Ok(()) => {
-                self.apply_queue(cx)?;
-                if self.inbox.overflows() {
-                    return Err(MISBEHAVED);
-                }
-            }
+            Ok(()) if self.inbox.is_deferring => {}
+            Ok(()) => self.apply_frame(cx)?,
             Err(Unlinked::Nonsense) => return Err(MISBEHAVED),
             Err(Unlinked::Gap) => self.drop_received(cx),
             Err(Unlinked::Row) => self.request_keys(cx),
@@ -39,6 +35,13 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// Applies the queue after a frame has been added to it.
+    pub(crate) fn apply_frame<S: Store>(&mut self, cx: &mut Context<'_, S>) -> Result<(), End> {
+        self.apply_queue(cx)?;
+        self.inbox.settle_if_empty();
+        if self.inbox.overflows() { Err(MISBEHAVED) } else { Ok(()) }
     }
 
     /// Deltas that wait for a signature may have arrived by another path.

@@ -126,6 +126,11 @@ impl Gossip {
         }
     }
 
+    /// Whether the engine has messages that it judges at the next drain.
+    pub(super) fn awaits_verdicts(&self) -> bool {
+        !self.unjudged.is_empty()
+    }
+
     /// The last space on a disk is for this device's own changes. Sync brings what is dropped here.
     fn has_room(&self, streams: &Streams) -> bool {
         self.unjudged.len() < UNJUDGED

@@ -4,6 +4,7 @@ use rejoin_core::engine::{Input, Role, SessionId, Stats};
 use tracing::debug;
 
 use super::link::{Link, Pause};
+use super::mesh::carries_gossip;
 use super::outputs::Outputs;
 use super::streams::Streams;
 use super::syncs::Callers;
@@ -60,7 +61,13 @@ fn begin(out: &mut Outputs, peer: PeerId, role: Role, stream: Stream, callers: C
     session
 }
 
+/// Gossip waits for the next drain, so that the engine verifies adjacent messages in one batch.
 pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: SessionId, frame: Vec<u8>) {
+    let is_gossip = carries_gossip(&frame);
+    if !is_gossip && out.gossip.awaits_verdicts() {
+        // Otherwise this frame's sender would pay for the gossip of others.
+        out.drain();
+    }
     let Some(link) = out.streams.links.get_mut(&session) else { return };
     if take_edition(&frame, &mut link.edition) {
         return;
@@ -88,6 +95,9 @@ pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: Sess
     if let Some(stats) = stats(out) {
         charge(&mut out.streams, session, meter.end(&stats));
     }
+    if is_gossip {
+        return;
+    }
     if !is_for_engine {
         return out.drain();
     }
@@ -97,6 +107,16 @@ pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: Sess
         activate(&mut out.streams, hosted, session, peer);
     }
     close_spare(out, session);
+}
+
+/// Applies the deltas that a frame has only decoded, and charges its sender.
+pub(super) fn apply_deferred(out: &mut Outputs, session: SessionId) {
+    let bill = out.shared.state().engine.as_mut().map(|engine| {
+        let meter = Meter::begin(&[], engine.stats());
+        engine.apply_deferred(session);
+        meter.end(engine.stats())
+    });
+    charge(&mut out.streams, session, bill.unwrap_or_default());
 }
 
 /// The peer has shown that it holds the space.

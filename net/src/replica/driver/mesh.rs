@@ -57,6 +57,11 @@ impl Message {
     }
 }
 
+/// Whether a frame is a [`Message::Published`] or a [`Message::Gossip`].
+pub(super) const fn carries_gossip(frame: &[u8]) -> bool {
+    matches!(frame, [MESH, 1 | 2, ..])
+}
+
 struct Neighbour {
     peer: PeerId,
     tag: Tag,
@@ -349,6 +354,17 @@ mod tests {
         assert_eq!(covered.iter().map(|(it, _)| device(*it)).collect::<Vec<_>>(), [0, 2, 3]);
         world.meshes[0].on_proof(session(4), root, world.now);
         assert_eq!(world.meshes[0].take_due(world.now).len(), 4, "the last receipt is reported at once");
+    }
+
+    #[test]
+    fn gossip_is_told_from_lists_and_reports_without_decoding() {
+        let messages = [
+            Message::Neighbours(Tags::default()),
+            Message::Published(BoundedBytes::default()),
+            Message::Gossip(BoundedBytes::default()),
+            Message::InSync { root: [1; 32], except: None },
+        ];
+        assert_eq!(messages.map(|message| carries_gossip(&message.frame())), [false, true, true, false]);
     }
 
     #[test]

@@ -218,18 +218,44 @@ impl Driver {
         }
     }
 
-    /// Handles a message. A page runs before and after a large frame, and the next frame waits for the next commit.
+    /// Handles a message. A page runs before and after each half of a large frame, and the next frame waits for the next commit.
     async fn take_paced(&mut self, message: Inbox) -> Option<Done> {
-        if IS_PAGE && matches!(&message, Inbox::Frame { frame, .. } if frame.len() > LARGE_FRAME_BYTES) {
+        if IS_PAGE
+            && let Inbox::Frame { session, ref frame, .. } = message
+            && frame.len() > LARGE_FRAME_BYTES
+        {
             yield_now().await;
+            if let Some(engine) = &mut self.out.shared.state().engine {
+                engine.defer_deltas(session);
+            }
             self.take(message);
+            yield_now().await;
+            inputs::apply_deferred(&mut self.out, session);
             self.out.commits.is_next_full = true;
             // The count of received rows has changed.
             self.out.shared.tell(News::Peers);
             yield_now().await;
             return None;
         }
-        self.take(message).or_else(|| if self.is_batching() { self.take_waiting() } else { None })
+        let is_gossip = !IS_PAGE && is_gossip(&message);
+        match self.take(message) {
+            None if self.is_batching() => self.take_waiting(),
+            None if is_gossip => self.take_gossip(),
+            done => done,
+        }
+    }
+
+    /// Handles the gossip that has arrived by now, up to and with the first other message.
+    fn take_gossip(&mut self) -> Option<Done> {
+        for _ in 0..self.inbox.len() {
+            let message = self.inbox.try_recv().ok()?;
+            if !is_gossip(&message) {
+                self.out.drain();
+                return self.take(message);
+            }
+            self.take(message);
+        }
+        None
     }
 
     /// Whether more frames may go into the next commit.
@@ -374,6 +400,10 @@ impl Driver {
         };
         self.sweep_at = Instant::now() + if more { SWEEP_EVERY[0] } else { self.sweep_every };
     }
+}
+
+fn is_gossip(message: &Inbox) -> bool {
+    matches!(message, Inbox::Frame { frame, .. } if mesh::carries_gossip(frame))
 }
 
 impl Drop for Driver {

@@ -10,6 +10,9 @@ export type Show<T> = (key: unknown, value: unknown) => T;
 /** The ids of changed rows; `undefined` if any row may have changed. */
 export type Changed = readonly string[] | undefined;
 
+/** A row, with the value from which its item was made. */
+type Entry<T> = Row<T> & { readonly value: unknown };
+
 /** Rows that one task reads while a large sync arrives. */
 const SLICE = 256;
 /** The same, for the task that has also applied the rows. */
@@ -18,11 +21,11 @@ const SHORT_SLICE = 64;
 const BACKLOG = 65_536;
 
 export class RowCache<T> {
-  readonly #rows = new Map<string, Row<T>>();
+  readonly #rows = new Map<string, Entry<T>>();
   readonly #sorted = new Sorted<T>();
   readonly #stale = new Set<string>();
-  /** The row of each object that the app was given. */
-  readonly #origins = new WeakMap<object, string>();
+  /** The row of each object that is shown. A `WeakMap` of this size would make each garbage collection long. */
+  readonly #origins = new Map<unknown, string>();
   /** The id at which a pending full scan continues. */
   #scanFrom: string | undefined;
   /** Stale rows that this page wrote. They do not count against a slice: own writes show at once. */
@@ -74,7 +77,7 @@ export class RowCache<T> {
 
   /** The id of the row from which the app got a value. */
   originOf(value: unknown): string | undefined {
-    return this.#origins.get(value as object);
+    return this.#origins.get(value);
   }
 
   #scan(from: string): void {
@@ -89,7 +92,7 @@ export class RowCache<T> {
     this.#stale.delete(id);
     const old = this.#rows.get(id);
     if (found === undefined) {
-      if (old !== undefined) this.#sorted.remove(old);
+      if (old !== undefined) this.#remove(old);
       return void this.#rows.delete(id);
     }
     const [, order, digest, key, value] = found;
@@ -97,10 +100,15 @@ export class RowCache<T> {
     // The digest shows a new stored value. The comparison shows an object that the app has changed in place.
     const isSame = old !== undefined && old.digest === digest && equal(old.item, item);
     if (isSame && old.order === order) return;
-    if (old !== undefined) this.#sorted.remove(old);
-    const row = { order, digest, item: isSame ? old.item : item };
+    if (old !== undefined) this.#remove(old);
+    const row = isSame ? { ...old, order } : { order, digest, item, value };
     this.#sorted.insert(row);
     this.#rows.set(id, row);
-    if (typeof value === "object" && value !== null) this.#origins.set(value, id);
+    if (typeof row.value === "object" && row.value !== null) this.#origins.set(row.value, id);
+  }
+
+  #remove(row: Entry<T>): void {
+    this.#sorted.remove(row);
+    this.#origins.delete(row.value);
   }
 }
