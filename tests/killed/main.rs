@@ -5,10 +5,12 @@
 //!
 //! | part | scenario | size |
 //! |---|---|---|
+//! | [`merge`] | a device writes while it merges a bulk sync | `REJOIN_MERGE_ROWS` |
 //! | [`projection`] | a read model in SQLite follows a space | `REJOIN_PROJECTION_KILLS` |
 //! | [`queue`] | three devices work through a queue, one of them is killed every so often | `REJOIN_QUEUE_JOBS`, `REJOIN_QUEUE_KILL_MS` |
 //! | [`saga`] | sagas whose process dies at each boundary of their steps | all of them |
 
+mod merge;
 mod projection;
 mod queue;
 mod saga;
@@ -84,6 +86,7 @@ async fn main() {
         let folder = PathBuf::from(env::var_os(FOLDER).expect("a folder"));
         match role.as_str() {
             "follower" => projection::work(&folder).await,
+            "merger" => merge::work(&folder).await,
             "worker" => queue::work(&folder).await,
             "traveller" => saga::travel(&folder).await,
             other => panic!("unknown role {other}"),
@@ -92,6 +95,9 @@ async fn main() {
     }
     let part = env::var("REJOIN_KILLED").ok();
     let is_wanted = |name| part.as_deref().is_none_or(|part| part == name);
+    if is_wanted("merge") {
+        merge::run().await;
+    }
     if is_wanted("projection") {
         projection::run().await;
     }
