@@ -124,13 +124,17 @@ impl<S: Store> Engine<S> {
         }
     }
 
-    /// Applies those deltas. Call it before the session's next frame.
-    pub fn apply_deferred(&mut self, session: SessionId) {
+    /// Verifies a few of their signatures, or applies them and returns `true`. Call it until then, before the session's next frame.
+    pub fn apply_deferred(&mut self, session: SessionId) -> bool {
+        if self.sessions.get_mut(&session).is_some_and(|session| session.inbox.vouch_some(&self.space)) {
+            return false;
+        }
         self.with_session(session, &mut |session, cx| {
             session.inbox.is_deferring = false;
             if session.inbox.is_empty() { Ok(()) } else { session.apply_frame(cx) }
         });
         self.retry_early();
+        true
     }
 
     /// The store, so that the host can make a commit visible in it.

@@ -167,23 +167,50 @@ fn two_engines_meet_and_agree() {
     }
 }
 
-#[test]
-fn deferred_deltas_are_applied_by_a_call_of_their_own() {
-    let (mut pair, session) = (apart(1 << 20), SessionId(1));
+/// Syncs like a page. Returns the number of steps that only verified signatures.
+fn meet_in_steps(pair: &mut Pair, mut tamper: impl FnMut(&mut Message)) -> usize {
+    let (session, mut steps) = (SessionId(1), 0);
     pair.connect(1);
-    let mut deferred = 0;
     while let Some((to, frame)) = pair.wire.pop_front() {
-        let engine = &mut pair.engines[to];
+        let (engine, mut message) = (&mut pair.engines[to], frame::open(&frame).unwrap());
+        tamper(&mut message);
         let before = engine.version_vector();
         engine.defer_deltas(session);
-        engine.handle(NOW, Input::Received { session, frame });
-        assert_eq!(engine.version_vector(), before);
-        engine.apply_deferred(session);
-        deferred += before.missing(&engine.version_vector());
+        engine.handle(NOW, Input::Received { session, frame: frame::seal(&message) });
+        while !engine.apply_deferred(session) {
+            assert_eq!(engine.version_vector(), before);
+            steps += 1;
+        }
         pair.drain(to);
     }
-    assert_eq!(deferred, 5);
+    steps
+}
+
+#[test]
+fn deferred_deltas_are_verified_a_few_at_a_time_and_then_applied() {
+    let mut pair = apart(1 << 20);
+    for writer in 3..20 {
+        pair.engines[1] = engine(writer, writer, 1 << 20, MemoryStore::new());
+        write(&mut pair.engines[1], writer, "mine");
+        pair.meet(writer.into(), |_, _| {});
+    }
+    pair.engines[1] = engine(2, 2, 1 << 20, MemoryStore::new());
+    assert_eq!(meet_in_steps(&mut pair, |_| {}), 3, "18 writers");
     pair.check_same();
+}
+
+#[test]
+fn deferred_deltas_with_a_forged_signature_are_refused() {
+    let mut pair = apart(1 << 20);
+    meet_in_steps(&mut pair, |message| {
+        if let Message::Deltas(deltas) = message {
+            let mut runs = deltas.runs.to_vec();
+            runs[0].signature.as_mut().unwrap().0[0] ^= 1;
+            deltas.runs = BoundedVec::new(runs).unwrap();
+        }
+    });
+    assert_eq!(pair.closed, [(1, Reason::Misbehaved)]);
+    assert!(pair.engines[1].version_vector().is_empty());
 }
 
 /// Regression: a frontier dot with seq 0 in a bulk sync caused a panic when the receiver sealed its next delta.

@@ -24,6 +24,9 @@ use crate::store::layer::Origin;
 use crate::store::log::{Fate, StoredDelta};
 use crate::store::{Store, StoreError};
 
+/// Signatures that one step verifies for a host that must not block.
+const STEP_SIGNATURES: usize = 8;
+
 /// How a delta relates to a state.
 pub(crate) enum Fit {
     Known,
@@ -201,6 +204,24 @@ impl<S: Store> Space<S> {
     pub(crate) fn vouch(&self, received: &mut Received) -> bool {
         received.vouched = self.signs(received);
         received.vouched
+    }
+
+    /// Verifies a few of the signatures that applying `queue` needs. Returns `false` if none is left, or one is invalid.
+    pub(crate) fn vouch_some(&self, queue: &mut VecDeque<Received>) -> bool {
+        let (mut seen, mut count) = (BTreeSet::new(), 0);
+        for received in queue.iter_mut().rev().filter(|received| received.signature.is_some()) {
+            let is_newest = seen.insert(received.delta.replica);
+            if is_newest && !received.vouched && !self.heads.contains(&received.delta.last()) {
+                if !self.vouch(received) {
+                    return false;
+                }
+                count += 1;
+                if count == STEP_SIGNATURES {
+                    break;
+                }
+            }
+        }
+        count > 0
     }
 
     pub(crate) fn fit(&self, received: &Received, ahead: &Ahead, replay: bool) -> Fit {

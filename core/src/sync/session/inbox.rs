@@ -107,6 +107,11 @@ impl Inbox {
         Ok(applied)
     }
 
+    /// See [`Space::vouch_some`].
+    pub(crate) fn vouch_some<S: Store>(&mut self, space: &Space<S>) -> bool {
+        space.vouch_some(&mut self.queue)
+    }
+
     /// A retry reads the whole queue, so it runs only after an arrival or a commit.
     pub(crate) fn begin_retry<S: Store>(&mut self, space: &Space<S>) -> bool {
         let state = (space.log.bounds.next, space.overlay.next_commit(), space.durable.generation);

@@ -109,14 +109,15 @@ pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: Sess
     close_spare(out, session);
 }
 
-/// Applies the deltas that a frame has only decoded, and charges its sender.
-pub(super) fn apply_deferred(out: &mut Outputs, session: SessionId) {
-    let bill = out.shared.state().engine.as_mut().map(|engine| {
+/// Does one step with the deltas that a frame has only decoded, and charges its sender. Returns whether that was the last.
+pub(super) fn apply_deferred(out: &mut Outputs, session: SessionId) -> bool {
+    let step = out.shared.state().engine.as_mut().map(|engine| {
         let meter = Meter::begin(&[], engine.stats());
-        engine.apply_deferred(session);
-        meter.end(engine.stats())
+        (engine.apply_deferred(session), meter.end(engine.stats()))
     });
-    charge(&mut out.streams, session, bill.unwrap_or_default());
+    let Some((is_done, bill)) = step else { return true };
+    charge(&mut out.streams, session, bill);
+    is_done
 }
 
 /// The peer has shown that it holds the space.

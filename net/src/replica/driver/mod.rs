@@ -218,7 +218,7 @@ impl Driver {
         }
     }
 
-    /// Handles a message. A page runs before and after each half of a large frame, and the next frame waits for the next commit.
+    /// Handles a message. A page takes a large frame in steps, and the next frame waits for the next commit.
     async fn take_paced(&mut self, message: Inbox) -> Option<Done> {
         if IS_PAGE
             && let Inbox::Frame { session, ref frame, .. } = message
@@ -230,9 +230,12 @@ impl Driver {
             }
             self.take(message);
             yield_now().await;
-            inputs::apply_deferred(&mut self.out, session);
+            while !inputs::apply_deferred(&mut self.out, session) {
+                yield_now().await;
+            }
             self.out.commits.is_next_full = true;
-            // The count of received rows has changed.
+            // The count of received rows has changed. The page reads the rows when it hears that, which needs a task of its own.
+            yield_now().await;
             self.out.shared.tell(News::Peers);
             yield_now().await;
             return None;
