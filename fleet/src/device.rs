@@ -20,7 +20,7 @@ use crate::placement::Place;
 use crate::protocol::{Link, PATIENCE, Request};
 
 const LOOK: Duration = Duration::from_millis(500);
-/// A look visits every peer of every open space. The pause after it is at least this many times as long, which bounds its share of a core.
+/// A look visits every peer of every open space. The pause after it is this many times as long, from [`LOOK`] up to [`RETRY`].
 const PAUSE_PER_LOOK: u32 = 100;
 /// The longest pause while a holder does not serve a space.
 const RETRY: Duration = Duration::from_secs(60);
@@ -92,6 +92,7 @@ struct Trail {
 /// is asked once in ten minutes.
 pub async fn follow(node: &Node) -> Infallible {
     let (mut trails, mut no_hubs) = (HashMap::<SpaceId, Trail>::new(), HashMap::<PeerId, Instant>::new());
+    let mut previous_look = Duration::ZERO;
     loop {
         no_hubs.retain(|_, at| at.elapsed() < REST);
         let (mut before, mut due, begun) = (std::mem::take(&mut trails), Vec::new(), Instant::now());
@@ -106,7 +107,10 @@ pub async fn follow(node: &Node) -> Infallible {
             }
             trails.insert(space.id(), trail);
         }
-        let pause = (begun.elapsed() * PAUSE_PER_LOOK).clamp(LOOK, RETRY);
+        // The shorter of two looks counts, so that one stall of the process does not cause a long pause.
+        let look = begun.elapsed();
+        let pause = (look.min(previous_look) * PAUSE_PER_LOOK).clamp(LOOK, RETRY);
+        previous_look = look;
         let asked = due.into_iter().map(|(space, peer, address)| ask(node, space, peer, address));
         let mut answers = stream::iter(asked.collect::<Vec<_>>()).buffer_unordered(AT_ONCE);
         while let Some((space, peer, outcome)) = answers.next().await {
