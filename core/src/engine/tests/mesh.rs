@@ -79,4 +79,7 @@ fn a_silent_peer_gets_few_routine_hellos() {
     assert_eq!(hellos_in(&mut pair, 17..20), 2, "it does not wait for ever");
     pair.carry(1, |_, _| {});
     pair.check_same();
+    write(&mut pair.engines[0], 2, "lost too");
+    pair.drain(0);
+    assert_eq!(hellos_in(&mut pair, 20..21), 1, "the answer has ended the wait");
 }
