@@ -124,7 +124,9 @@ impl<S: Store> Engine<S> {
         }
     }
 
-    /// Verifies a few of their signatures, or applies them and returns `true`. Call it until then, before the session's next frame.
+    /// Does one step with the deferred deltas: it verifies a few signatures, or it applies the deltas and returns `true`.
+    ///
+    /// Call it until it returns `true`, before the session gets its next frame.
     pub fn apply_deferred(&mut self, session: SessionId) -> bool {
         if self.sessions.get_mut(&session).is_some_and(|session| session.inbox.vouch_some(&self.space)) {
             return false;

@@ -101,7 +101,7 @@ pub trait ReadRows {
         false
     }
 
-    /// Whether this row holds only `payload`, and no other row has changed since such a state. It may be `false` although both hold.
+    /// Whether this row holds only `payload`, and no other row has changed since `state`. `false` means that this is not known.
     ///
     /// A writer that repeats one row, as typing does, needs no other read to know that it is up to date.
     fn has_only_put(&self, _state: u64, _key: &RowKey, _payload: &Payload) -> bool {

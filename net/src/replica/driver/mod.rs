@@ -248,7 +248,7 @@ impl Driver {
         }
     }
 
-    /// Handles the gossip that has arrived by now, up to and with the first other message.
+    /// Handles the gossip that has arrived by now. It stops after the first message that is not gossip.
     fn take_gossip(&mut self) -> Option<Done> {
         for _ in 0..self.inbox.len() {
             let message = self.inbox.try_recv().ok()?;
