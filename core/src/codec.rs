@@ -5,6 +5,7 @@
 //! by its *claimed* length, before anything is allocated. Bytes are accepted only if the decoded value encodes to the same bytes.
 //! So each value has exactly one encoding and one hash. No wire type is recursive.
 
+mod inflate;
 pub(crate) mod number;
 
 use alloc::vec::Vec;
@@ -17,6 +18,8 @@ use serde::de::{self, DeserializeOwned, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::error::CodecError;
+
+pub(crate) use inflate::inflate;
 
 /// Encodes a value. The types of this crate always encode, so a failure is a bug and panics.
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {

@@ -11,9 +11,8 @@ use miniz_oxide::deflate::core::{
     CompressionStrategy, CompressorOxide, TDEFLFlush, TDEFLStatus, compress_to_output,
     create_comp_flags_from_zip_params,
 };
-use miniz_oxide::inflate::decompress_to_vec_with_limit;
 
-use crate::codec::number;
+use crate::codec::{inflate, number};
 
 /// Higher levels hardly improve the compression.
 const LEVEL: i32 = 6;
@@ -40,12 +39,14 @@ pub(super) fn unpack(bytes: &mut &[u8], most: usize) -> Option<Vec<u8>> {
     let packed = number::take_length(bytes).ok()?;
     let (packed, rest) = bytes.split_at_checked(packed)?;
     *bytes = rest;
-    let column = match *method {
-        PLAIN => packed.to_vec(),
-        DEFLATE => decompress_to_vec_with_limit(packed, length).ok()?,
-        _ => return None,
-    };
-    (column.len() == length).then_some(column)
+    match *method {
+        PLAIN => (packed.len() == length).then(|| packed.to_vec()),
+        DEFLATE => {
+            let mut column = alloc::vec![0; length];
+            inflate(packed, &mut column).then_some(column)
+        }
+        _ => None,
+    }
 }
 
 fn deflate(bytes: &[u8], strategy: CompressionStrategy) -> Vec<u8> {

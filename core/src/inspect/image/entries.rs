@@ -25,8 +25,8 @@ use super::column::{pack, unpack};
 use super::{BLOCK_ENTRIES, RAW_BYTES};
 use crate::clock::Timestamp;
 use crate::codec::number::{self, apart, difference};
-use crate::limits::{KEY_BYTES, PAYLOAD_BYTES};
-use crate::row::Entry;
+use crate::limits::KEY_BYTES;
+use crate::row::{Entry, Payload};
 
 /// The beginning of a payload that has a column of its own: a tag, and a length where there is one.
 const BEGIN: usize = 2;
@@ -39,7 +39,7 @@ pub(super) struct Told {
     pub(super) author: usize,
     pub(super) seq: u64,
     pub(super) timestamp: Timestamp,
-    pub(super) payload: Vec<u8>,
+    pub(super) payload: Payload,
 }
 
 /// Author, seq, timestamp.
@@ -160,10 +160,9 @@ pub(super) fn decode(mut bytes: &[u8], authors: usize) -> Option<Vec<Told>> {
         let before = told.last().map(|told| &*told.key).unwrap_or_default();
         let mut key = before.get(..number::take_length(&mut shared).ok()?)?.to_vec();
         key.extend_from_slice(take(&mut rest, number::take_length(&mut rest_length).ok()?)?);
-        let length =
-            number::take_length(&mut payload_length).ok().filter(|length| *length <= PAYLOAD_BYTES)?;
-        let mut whole = take(&mut begin, length.min(BEGIN))?.to_vec();
-        whole.extend_from_slice(take(&mut payload, length - length.min(BEGIN))?);
+        let length = number::take_length(&mut payload_length).ok()?;
+        let front = take(&mut begin, length.min(BEGIN))?;
+        let whole = Payload::join(&[front, take(&mut payload, length - front.len())?])?;
         let place = usize::from(low) | usize::from(high) << 8;
         let (author, seq, timestamp) = *sorted.get(place)?;
         if key.len() > KEY_BYTES || core::mem::replace(taken.get_mut(place)?, true) {

@@ -12,7 +12,7 @@ use crate::codec::{self, BoundedVec};
 use crate::id::{Dot, ReplicaId, Root, SpaceId};
 use crate::identity::Identity;
 use crate::inspect::moment::Moment;
-use crate::row::{Entry, Payload, RowKey};
+use crate::row::{Entry, RowKey};
 use crate::state::heads::read_heads;
 use crate::state::live_tree::LiveTree;
 use crate::state::meta::{LogBounds, Own, meta_key};
@@ -231,7 +231,6 @@ impl Reading {
             if !self.heads.contains(&dot) {
                 return Err("a row is live and its vector does not cover it");
             }
-            let payload = Payload::new(payload).ok_or(UNREADABLE)?;
             let entry = Entry::new(&key, dot, timestamp, payload);
             self.closing.add(&entry.hash);
             changes.push((

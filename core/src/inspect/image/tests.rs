@@ -269,14 +269,14 @@ fn entries_of_any_shape_round_trip_through_a_block() {
             let (seq, time) = (number as u64 * 3 + 1 + draw(2), Timestamp(draw(1 << 20) << draw(28)));
             let payload = vec![b'x'; usize::try_from(draw(5) * draw(40)).unwrap()];
             let dot = Dot::new(ReplicaId::from_u128(author as u128), seq);
-            let entry = Entry::new(row, dot, time, Payload::new(payload.clone()).unwrap());
+            let entry = Entry::new(row, dot, time, Payload::new(payload).unwrap());
             gathered.add(row.as_bytes(), author, &entry);
             expected.push(entries::Told {
                 key: row.as_bytes().to_vec(),
                 author,
                 seq,
                 timestamp: time,
-                payload,
+                payload: entry.payload,
             });
         }
         let bytes = gathered.encode();

@@ -19,12 +19,8 @@ mod matches;
 #[cfg(test)]
 mod tests;
 
-use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem::swap;
-
-use miniz_oxide::inflate::TINFLStatus;
-use miniz_oxide::inflate::core::{DecompressorOxide, decompress, inflate_flags};
 
 use crate::codec::{self, number};
 use crate::error::CodecError;
@@ -122,9 +118,5 @@ fn inflated(frame: &[u8]) -> Option<Vec<u8>> {
     let mut plain = alloc::vec![0; 1 + open.len() + body];
     plain[0] = kind;
     plain[1..=open.len()].copy_from_slice(open);
-    let flags = inflate_flags::TINFL_FLAG_USING_NON_WRAPPING_OUTPUT_BUF;
-    let mut inflater = Box::<DecompressorOxide>::default();
-    let into = &mut plain[1 + open.len()..];
-    let (status, read, written) = decompress(&mut inflater, stream, into, 0, flags);
-    (status == TINFLStatus::Done && read == stream.len() && written == body).then_some(plain)
+    codec::inflate(stream, &mut plain[1 + open.len()..]).then_some(plain)
 }
