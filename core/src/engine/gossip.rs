@@ -12,7 +12,6 @@
 use alloc::boxed::Box;
 use alloc::collections::VecDeque;
 use alloc::vec::Vec;
-use core::ops::ControlFlow;
 
 use crate::boundary::{GossipId, Output, Push, SessionId, Verdict};
 use crate::codec::{self, BoundedBytes};
@@ -24,7 +23,7 @@ use crate::identity::{SignedHash, signed_head};
 use crate::limits::GOSSIP_BYTES;
 use crate::planted::Rule;
 use crate::row::{Deps, chain_start};
-use crate::state::{Applied, Received, SignedHead, Tags};
+use crate::state::{Applied, Received, SignedHead, Tags, log};
 use crate::store::log::LogRecord;
 use crate::store::{Store, StoreError};
 use crate::sync::message::{Announcement, Gossip, Gossiped, Intro};
@@ -107,16 +106,15 @@ impl<S: Store> Engine<S> {
     fn news(&mut self, from: u64, end: u64) -> Result<Vec<LogRecord>, StoreError> {
         let (own, passed) = (self.space.replica(), &self.early.passed);
         let (mut records, mut others) = (Vec::<LogRecord>::new(), 0);
-        self.space.read_log(from, &mut |record| {
-            let is_own = own == Some(record.delta.replica);
-            if record.arrival >= end || (!is_own && passed.contains(&record.delta.last())) {
-                return ControlFlow::Continue(());
+        log::scan(self.space.overlay.store(), from, &mut |logged| {
+            let is_own = own == Some(logged.last.replica);
+            if logged.arrival < end && (is_own || !passed.contains(&logged.last)) {
+                others += usize::from(!is_own);
+                if is_own || others <= NEWS {
+                    records.push(logged.read()?);
+                }
             }
-            others += usize::from(!is_own);
-            if is_own || others <= NEWS {
-                records.push(record);
-            }
-            ControlFlow::Continue(())
+            Ok(true)
         })?;
         let Self { space, early, .. } = self;
         early.passed.retain(|dot| !space.durable.heads.contains(dot));

@@ -211,6 +211,12 @@ impl Delta {
         }
         // Numbers sort much faster than keys. Only equal fingerprints need a look at the keys.
         let mut prints: Vec<u64> = self.puts.iter().map(|put| fingerprint(put.key.as_bytes())).collect();
+        // A fingerprint that is alone in its bucket needs no sorting.
+        let bits = prints.len().ilog2().min(12) + 4;
+        let (mut buckets, bucket) =
+            (alloc::vec![0_u8; 1 << bits], |print: &u64| (print >> 32) as usize >> (32 - bits));
+        prints.iter().map(bucket).for_each(|at| buckets[at] = buckets[at].saturating_add(1));
+        prints.retain(|print| buckets[bucket(print)] > 1);
         prints.sort_unstable();
         if prints.windows(2).all(|pair| pair[0] < pair[1]) {
             return true;
@@ -331,6 +337,28 @@ mod tests {
         let late = Put { offset: 2, ..put(0) };
         assert_eq!(new(alloc::vec![put(0), put(1), late]), Err(DeltaError::Contradiction));
         assert!(new(alloc::vec![put(0), put(1), put(2)]).is_ok());
+    }
+
+    #[test]
+    fn a_repeated_row_is_found_among_many_unsorted_ones() {
+        let map = Object::new(Kind::LWW_MAP, "m").unwrap();
+        let new = |rows: Vec<u64>| {
+            let puts = (0..)
+                .zip(rows)
+                .map(|(offset, row)| Put { key: map.row(&row.to_le_bytes()).unwrap(), ..put(offset) });
+            Delta::new(
+                dot(1, 1),
+                1001,
+                Timestamp(0),
+                Deps::Dots(BoundedVec::default()),
+                puts.collect(),
+                DotRuns::default(),
+            )
+        };
+        assert!(new((0..=1000).collect()).is_ok());
+        for again in (0..1000).step_by(37) {
+            assert_eq!(new((0..1000).chain([again]).collect()), Err(DeltaError::Contradiction));
+        }
     }
 
     fn put(offset: u32) -> Put {

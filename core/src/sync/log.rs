@@ -1,11 +1,12 @@
 //! Reads the log into frames, for live sync and for the tail of a snapshot.
 
 use alloc::collections::BTreeMap;
-use core::ops::{ControlFlow, Range};
+use core::ops::Range;
 
 use crate::clock::VersionVector;
-use crate::id::ReplicaId;
+use crate::id::{Dot, ReplicaId};
 use crate::replica::Space;
+use crate::state::log;
 use crate::store::log::LogRecord;
 use crate::store::{Store, StoreError};
 use crate::sync::message::{Deltas, Intro, Previous};
@@ -31,26 +32,27 @@ pub(super) fn pack_log<S: Store>(
 ) -> Result<Option<Packed>, StoreError> {
     let mut ends = BTreeMap::new();
     let mut next = range.end;
-    space.read_log(range.start, &mut |record| {
-        if record.arrival >= range.end {
-            return ControlFlow::Break(());
-        }
-        let replica = record.delta.replica;
+    log::scan(space.overlay.store(), range.start, &mut |logged| {
+        let Dot { replica, seq: last } = logged.last;
         let seq = peer.seq(&replica);
-        if record.delta.last_seq() > seq {
-            if !packer.has_room(&record, max_bytes) {
-                next = record.arrival;
-                return ControlFlow::Break(());
-            }
-            let head = (seq == 0).then(|| space.durable.heads.get(&replica)).flatten();
-            let intro = head.map(|head| Intro { device: head.device, nonce: head.nonce });
-            let seen = |row: &[u8]| space.dot_seen(row, peer);
-            let known = Known { replaced: &space.log.replaced, seen: &seen };
-            packer.push(&record, previous(&record, seq), intro, may_name.then_some(&known));
-            peer.observe(replica, record.delta.last_seq());
-            ends.insert(replica, record.delta.last_seq());
+        if logged.arrival >= range.end || last <= seq {
+            return Ok(logged.arrival < range.end);
         }
-        ControlFlow::Continue(())
+        // The size is checked first, because decoding costs more than packing.
+        let record =
+            packer.has_room(logged.stored.delta.len(), max_bytes).then(|| logged.read()).transpose()?;
+        let Some(record) = record.filter(|record| packer.can_name(record)) else {
+            next = logged.arrival;
+            return Ok(false);
+        };
+        let head = (seq == 0).then(|| space.durable.heads.get(&replica)).flatten();
+        let intro = head.map(|head| Intro { device: head.device, nonce: head.nonce });
+        let seen = |row: &[u8]| space.dot_seen(row, peer);
+        let known = Known { replaced: &space.log.replaced, seen: &seen };
+        packer.push(&record, previous(&record, seq), intro, may_name.then_some(&known));
+        peer.observe(replica, last);
+        ends.insert(replica, last);
+        Ok(true)
     })?;
     range.start = next;
     let bytes = packer.bytes();

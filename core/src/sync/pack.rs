@@ -76,13 +76,16 @@ impl Packer {
         self.bytes
     }
 
-    /// Whether `record` still fits in a frame of about `bytes`. The first one always does.
-    pub(crate) fn has_room(&self, record: &LogRecord, bytes: usize) -> bool {
-        let replicas = record.delta.kills.iter().count() + record.delta.deps.dots().len() + 1;
+    /// Whether a delta of `size` bytes still fits in a frame of about `bytes`. The first one always does.
+    pub(crate) fn has_room(&self, size: usize, bytes: usize) -> bool {
         self.is_empty()
-            || (self.bytes + record.size <= bytes.min(FRAME_BYTES / 2)
-                && self.deltas.len() < FRAME_DELTAS
-                && self.names.names.len() + replicas <= FRAME_REPLICAS)
+            || (self.bytes + size <= bytes.min(FRAME_BYTES / 2) && self.deltas.len() < FRAME_DELTAS)
+    }
+
+    /// Whether the replicas that `record` names still fit. Those of the first one always do.
+    pub(crate) fn can_name(&self, record: &LogRecord) -> bool {
+        let replicas = record.delta.kills.iter().count() + record.delta.deps.dots().len() + 1;
+        self.is_empty() || self.names.names.len() + replicas <= FRAME_REPLICAS
     }
 
     /// Adds the next delta of its author. `previous` is the chain before the author's first delta in this frame.

@@ -323,7 +323,7 @@ impl<'a> ReadPuts<'a> {
                 }
                 killed => Row::OfKilled(killed - HASHED - 1),
             };
-            let payload = Payload::new(texts.payloads.next(&mut texts.budget)?)?;
+            let payload = Payload::from_slice(texts.payloads.next(&mut texts.budget)?)?;
             puts.push(WirePut { offset, row, payload });
         }
         Some(puts)

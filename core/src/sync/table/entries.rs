@@ -59,7 +59,9 @@ impl Columnar for BulkEntry {
             let payload = payloads.next(&mut budget)?;
             let (key, payload) = match marks.next()? {
                 // A hashed row must omit its hash. Otherwise it would have two encodings.
-                0 if hashed::shorten(&key, payload, |_| None).is_none() => (key, Payload::new(payload)?),
+                0 if hashed::shorten(&key, payload, |_| None).is_none() => {
+                    (key, Payload::from_slice(payload)?)
+                }
                 1 => {
                     budget = budget.checked_sub(hashed::left_out(0))?;
                     hashed::restore(&key, payload, 0, &[])?
