@@ -232,15 +232,21 @@ impl CurrentHeads {
 
     #[inline]
     pub(crate) fn change(&mut self, replica: ReplicaId) -> Option<&mut Head> {
+        self.mark(replica);
+        self.heads.0.get_mut(&replica)
+    }
+
+    /// Local writes mark the same replica again and again, which needs no search.
+    #[inline]
+    fn mark(&mut self, replica: ReplicaId) {
         if self.changed.last() != Some(&replica) {
             self.changed.insert(replica);
         }
-        self.heads.0.get_mut(&replica)
     }
 
     /// Like [`CurrentHeads::change`], and starts the head of an unknown replica.
     pub(crate) fn change_or_start(&mut self, replica: ReplicaId, start: impl FnOnce() -> Head) -> &mut Head {
-        self.changed.insert(replica);
+        self.mark(replica);
         self.heads.0.entry(replica).or_insert_with(start)
     }
 

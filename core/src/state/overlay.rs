@@ -57,11 +57,9 @@ impl PendingDots {
     }
 
     fn live(&self) -> impl Iterator<Item = (Dot, u32)> {
-        let dots = self
-            .first
-            .into_iter()
-            .flat_map(|first| (first.seq..).map(move |seq| Dot::new(first.replica, seq)));
-        dots.zip(self.rows.iter().copied()).filter(|(_, row)| *row != DEAD)
+        let first = self.first.unwrap_or(Dot::new(ReplicaId::from_u128(0), 0));
+        let rows = self.rows.iter().zip(0..).filter(|(row, _)| **row != DEAD);
+        rows.map(move |(row, offset)| (Dot::new(first.replica, first.seq + offset), *row))
     }
 }
 

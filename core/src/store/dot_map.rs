@@ -53,11 +53,16 @@ impl Block {
         Some(self.position(seq)).filter(|at| self.cells.get(*at).is_some_and(|cell| cell.0 == lower(seq)))
     }
 
-    #[inline]
     fn seqs_from(&self, first: u64) -> impl DoubleEndedIterator<Item = (u64, u32)> {
+        self.seqs(first, self.cells.len())
+    }
+
+    /// The seqs from `first` on, before the position `end`.
+    #[inline]
+    fn seqs(&self, first: u64, end: usize) -> impl DoubleEndedIterator<Item = (u64, u32)> {
         let (upper, from) =
             (self.bound >> 32 << 32, if self.bound < first { self.position(first) } else { 0 });
-        self.cells[from..].iter().map(move |(low, number)| (upper | u64::from(*low), *number))
+        self.cells[from.min(end)..end].iter().map(move |(low, number)| (upper | u64::from(*low), *number))
     }
 }
 
@@ -84,6 +89,14 @@ impl DotMap {
     pub(crate) fn insert(&mut self, Dot { replica, seq }: Dot, number: u32) {
         let blocks = self.replicas.entry(replica).or_default();
         let cell = (lower(seq), number);
+        if let Some(last) = blocks.last_mut()
+            && last.covers(seq)
+            && last.cells.len() < BLOCK
+            && last.cells.last().is_some_and(|last| last.0 < cell.0)
+        {
+            self.len += 1;
+            return last.cells.push(cell);
+        }
         let before = block_of(blocks, seq);
         let next = before.map_or(0, |index| index + 1);
         let index = match before.filter(|index| blocks[*index].covers(seq)) {
@@ -138,17 +151,17 @@ impl DotMap {
         seqs_from(self.replicas.get(&first.replica).map_or(&[], Vec::as_slice), first.seq)
     }
 
-    /// Visits the same seqs while the visitor returns `true`. This is several times faster than the iterator.
-    #[inline]
-    pub(crate) fn visit_seqs(&self, first: Dot, mut visit: impl FnMut(u64, u32) -> bool) {
-        let Some(blocks) = self.replicas.get(&first.replica) else { return };
-        for block in &blocks[block_of(blocks, first.seq).unwrap_or(0)..] {
-            for (seq, number) in block.seqs_from(first.seq) {
-                if !visit(seq, number) {
-                    return;
-                }
-            }
-        }
+    /// The same seqs up to `last`, block by block. A vector takes a whole block several times faster than single seqs.
+    pub(crate) fn blocks_within(
+        &self,
+        first: Dot,
+        last: u64,
+    ) -> impl Iterator<Item = impl Iterator<Item = (u64, u32)>> {
+        let blocks = self.replicas.get(&first.replica).map_or(&[][..], Vec::as_slice);
+        let blocks = blocks[block_of(blocks, first.seq).unwrap_or(0)..].iter();
+        blocks.take_while(move |block| block.bound <= last).map(move |block| {
+            block.seqs(first.seq, last.checked_add(1).map_or(block.cells.len(), |end| block.position(end)))
+        })
     }
 
     /// The dots from `first` on, ascending.
@@ -205,6 +218,9 @@ mod tests {
                 map.len() == model.len() && [bits, bits ^ 1, bits ^ 0x55, 0, 255].map(dot).into_iter().all(|at| {
                     map.get(&at) == model.get(&at).copied()
                         && map.from(at).eq(model.range(at..).map(copy))
+                        && map.blocks_within(at, at.seq | 12).flatten().eq(
+                            model.range(at..=Dot::new(at.replica, at.seq | 12)).map(|(dot, number)| (dot.seq, *number))
+                        )
                         && map.at_or_below(at) == model.range(..=at).next_back().map(copy)
                 })
             })

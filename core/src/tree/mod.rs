@@ -22,6 +22,8 @@ use crate::id::{Chain, ContentHash, ReplicaId, Root, domain, hash, hash_written}
 pub(crate) const LEAF_DOTS: usize = 256;
 /// A node's children cover `2^RADIX_BITS` times fewer seqs.
 pub(crate) const RADIX_BITS: u32 = 4;
+/// A seq and a content hash.
+const DOT_BYTES: usize = 24;
 
 /// The node of one replica in the tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -60,23 +62,25 @@ fn live_node(bits: u32, dots: &[(u64, ContentHash)]) -> [u8; 32] {
 
 /// The hash of a leaf. The dots must be sorted by seq.
 pub(crate) fn live_leaf(dots: &[(u64, ContentHash)]) -> [u8; 32] {
-    hash_written(domain::TREE, 1 + dots.len() * 24, |bytes| {
-        bytes.push(0);
-        for (seq, content) in dots {
-            bytes.extend_from_slice(&seq.to_le_bytes());
-            bytes.extend_from_slice(&content.0);
+    hash_written(domain::TREE, 1 + dots.len() * DOT_BYTES, |bytes| {
+        let start = bytes.len() + 1;
+        bytes.resize(start + dots.len() * DOT_BYTES, 0);
+        for (place, (seq, content)) in bytes[start..].as_chunks_mut::<DOT_BYTES>().0.iter_mut().zip(dots) {
+            place[..8].copy_from_slice(&seq.to_le_bytes());
+            place[8..].copy_from_slice(&content.0);
         }
     })
 }
 
 /// The hash of an inner node, from its non-empty children sorted by index.
 pub(crate) fn live_inner(children: impl Iterator<Item = (u8, [u8; 32])>) -> [u8; 32] {
-    let mut bytes = alloc::vec![1];
-    for (index, child) in children {
-        bytes.push(index);
-        bytes.extend_from_slice(&child);
-    }
-    hash(domain::TREE, &[&bytes])
+    hash_written(domain::TREE, 1 + (33 << RADIX_BITS), |bytes| {
+        bytes.push(1);
+        for (index, child) in children {
+            bytes.push(index);
+            bytes.extend_from_slice(&child);
+        }
+    })
 }
 
 impl ReplicaNode {

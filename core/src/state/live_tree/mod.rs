@@ -19,7 +19,7 @@ mod tests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use core::ops::ControlFlow;
+use core::ops::{Bound, ControlFlow};
 
 use crate::codec::number;
 use crate::gather::gather;
@@ -217,7 +217,7 @@ impl LiveTree {
         if blocks.last() == Some(&LAST_BLOCK) {
             self.forget_above(store, &top)?;
         }
-        let node = self.refresh(store, top, &blocks, false)?;
+        let node = self.refresh(store, top, self.node(store, &top)?, &blocks, false)?;
         for block in blocks {
             self.stale.remove(&(*replica, block));
             self.compare((*replica, block));
@@ -244,6 +244,30 @@ impl LiveTree {
             None => store.get(Table::Tree, &key)?,
         };
         value.map(|value| LiveNode::decode(&value)).transpose()
+    }
+
+    /// The [node](Self::node) of each child. Their keys differ only in the last four bits, so one scan finds them.
+    fn child_nodes<S: Store>(
+        &self,
+        store: &S,
+        range: Range,
+    ) -> Result<[Option<LiveNode>; 1 << RADIX_BITS], StoreError> {
+        let mut nodes = [None; 1 << RADIX_BITS];
+        let Some(first) = range.children().next().map(|(_, child)| child.key()) else { return Ok(nodes) };
+        let (lowest, stem) = first.split_last().expect("a key has an index");
+        let mut read = |key: &[u8], value: Option<&[u8]>| {
+            let Some([last]) = key.strip_prefix(stem) else { return Ok(false) };
+            let Some(node) = nodes.get_mut(usize::from(last ^ lowest)) else { return Ok(false) };
+            *node = value.map(LiveNode::decode).transpose()?;
+            Ok(true)
+        };
+        try_scan(|visit| store.scan(Table::Tree, &first, visit), &mut |key, value| read(key, Some(value)))?;
+        for (key, value) in self.unsaved.range::<[u8], _>((Bound::Included(&first[..]), Bound::Unbounded)) {
+            if !read(key, value.as_deref())? {
+                break;
+            }
+        }
+        Ok(nodes)
     }
 
     /// The node of a range without the dots above `upto`. The tree must be up to date. It costs only the path to `upto`.
@@ -288,15 +312,15 @@ impl LiveTree {
         self.unsaved.insert(range.key(), node.map(|node| node.encode()));
     }
 
-    /// Updates the node of a range, given its stale blocks. If the parent was an `inner` node, a missing node has no live dots.
+    /// Updates the `kept` node of a range, given its stale blocks. If the parent was an `inner` node, a missing node has no live dots.
     fn refresh<S: Store>(
         &mut self,
         store: &S,
         range: Range,
+        kept: Option<LiveNode>,
         blocks: &[u64],
         inner: bool,
     ) -> Result<Option<LiveNode>, StoreError> {
-        let kept = self.node(store, &range)?;
         if blocks.is_empty() && (kept.is_some() || inner) {
             return Ok(kept);
         }
@@ -326,8 +350,8 @@ impl LiveTree {
         was_inner: bool,
     ) -> Result<Option<LiveNode>, StoreError> {
         let mut children = Vec::with_capacity(1 << RADIX_BITS);
-        for (index, child) in range.children() {
-            let node = self.refresh(store, child, child.within(blocks), was_inner)?;
+        for ((index, child), kept) in range.children().zip(self.child_nodes(store, range)?) {
+            let node = self.refresh(store, child, kept, child.within(blocks), was_inner)?;
             children.extend(node.map(|node| (index, node)));
         }
         let count = children.iter().map(|(_, node)| node.count).sum();

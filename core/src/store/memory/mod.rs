@@ -89,14 +89,14 @@ impl MemoryStore {
     /// Does the same as [`Self::apply_changes`], without encoding and parsing.
     fn apply_layer(&mut self, layer: &Layer) {
         let has_plain_dots = !self.plain[Table::Dots as usize].is_empty();
-        for (dot, row) in layer.dots.iter() {
+        layer.dots.iter().for_each(|(dot, row)| {
             if row == DEAD {
                 self.dots.remove(&dot);
             }
             if has_plain_dots {
                 self.remove_plain(Table::Dots, &dot.to_bytes());
             }
-        }
+        });
         for table in Table::ALL {
             layer.table(table).iter().for_each(|(key, value)| self.change(table, key, value.as_deref()));
         }
@@ -120,13 +120,13 @@ impl MemoryStore {
             };
             numbers[row as usize] = self.put_record(key, record);
         }
-        for (dot, row) in layer.dots.iter().filter(|(_, row)| *row != DEAD) {
+        layer.dots.iter().filter(|(_, row)| *row != DEAD).for_each(|(dot, row)| {
             self.dots.insert(dot, numbers[row as usize]);
             // A row that was replaced may have left this dot behind.
             if !self.plain[Table::Dots as usize].is_empty() {
                 self.remove_plain(Table::Dots, &dot.to_bytes());
             }
-        }
+        });
     }
 
     /// Makes records for the rows of a layer that hold exactly one put of a delta in the log.
@@ -411,14 +411,14 @@ impl Store for MemoryStore {
             return scan_hashes(self, first, last, most);
         }
         let mut hashes = Vec::with_capacity(most.min(self.dots.len()));
-        self.dots.visit_seqs(first, |seq, number| {
-            let is_wanted = seq <= last && hashes.len() < most;
-            if is_wanted {
-                hashes
-                    .push((seq, self.records.hash(self.records.get(number), &Dot::new(first.replica, seq))));
+        for block in self.dots.blocks_within(first, last) {
+            hashes.extend(block.take(most - hashes.len()).map(|(seq, number)| {
+                (seq, self.records.hash(self.records.get(number), &Dot::new(first.replica, seq)))
+            }));
+            if hashes.len() == most {
+                break;
             }
-            is_wanted
-        });
+        }
         Ok(hashes)
     }
 }
