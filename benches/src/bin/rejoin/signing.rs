@@ -1,12 +1,15 @@
-//! The cost of the cryptography of one write.
+//! The cost of the cryptography, which bounds the other workloads.
+
+use std::hint::black_box;
 
 use rejoin_benches::closed::secret;
 use rejoin_benches::measure::{Measures, cpu};
-use rejoin_core::identity::{Ed25519, Identity as _};
+use rejoin_core::id::ContentHash;
+use rejoin_core::identity::{Ed25519, Identity as _, SignedHash};
 use rejoin_core::row::{Entry, Kind, Object, Payload};
-use rejoin_core::{Dot, ReplicaId, Timestamp};
+use rejoin_core::{Dot, ReplicaId, Timestamp, tree};
 
-/// Measures a signature and the hash of a write, in microseconds.
+/// Measures signatures and hashes, in microseconds.
 pub(crate) fn signing() -> Measures {
     const TIMES: usize = 2000;
     let identity = Ed25519::from_seed(secret(1));
@@ -33,4 +36,28 @@ pub(crate) fn signing() -> Measures {
         .with("sign us", each(signing))
         .with("check us", each(checking))
         .with("hash us", each(hashing))
+        .with("leaf us", leaf() * 1e6)
+        .with("batch us", batch() * 1e6)
+}
+
+/// The seconds to hash a full leaf of the tree.
+fn leaf() -> f64 {
+    const TIMES: u32 = 2000;
+    let dots: Vec<_> = (0..=255).map(|seq| (u64::from(seq), ContentHash([seq; 16]))).collect();
+    let ((), seconds) =
+        cpu(|| (0..TIMES).for_each(|_| _ = black_box(tree::live_root(255, black_box(&dots)))));
+    seconds / f64::from(TIMES)
+}
+
+/// The seconds to verify the signatures of 15 devices at once, as the merge of W3 does.
+fn batch() -> f64 {
+    const TIMES: u32 = 100;
+    let signed = |id| {
+        let device = Ed25519::from_seed(secret(id));
+        SignedHash { key: device.device(), hash: [7; 32], signature: device.sign(&[7; 32]) }
+    };
+    let (batch, identity): (Vec<_>, _) = ((2..=16).map(signed).collect(), Ed25519::from_seed(secret(1)));
+    let (sound, seconds) = cpu(|| (0..TIMES).all(|_| identity.verify_batch(black_box(&batch)) == [true; 15]));
+    assert!(sound, "own signatures are sound");
+    seconds / f64::from(TIMES)
 }

@@ -370,9 +370,10 @@ fn text() -> Section {
     Section {
         id: "W9",
         title: "Writing a text",
-        about: "Replays the 259,778 edits of a real paper, with drawn English words as its letters. rejoin signs a commit for \
-                each 1,000 edits, and its heap includes the log. It saves a backup image. Loading verifies the image and builds \
-                the text. The other libraries except yrs also keep the history.",
+        about: "Replays the 259,778 edits of a real paper. Its letters are words drawn from the Apache licence, so real prose \
+                may take more bytes. rejoin writes a [native text](types/text.md), joins the consecutive keys of a \
+                transaction, and signs a commit for each 1,000 edits. Its heap includes the log. It saves a backup image. \
+                Loading verifies the image and builds the text. The other libraries except yrs also keep the history.",
         cases: vec![
             case("an edit a transaction", 1, 200.0),
             case("100 edits a transaction", 100, 50.0),
@@ -502,6 +503,8 @@ fn overwrite() -> Section {
             contenders: with(&[OURS, CLOSED, NO_LOG, ALONE], &MAPS[..4]),
             metrics: vec![
                 metric("writes/s", "writes/s", More, Times(0.8, "crdts")).why(WRITES_WHY),
+                metric("heap", "heap B per key", Less, Figure(10e3))
+                    .why("the log keeps all 1,000 commits, because they fit in its default of 8 MiB"),
                 metric("heap", "heap B per key", Less, Figure(160.0)).of(NO_LOG).why(
                     "the whole space takes about 70 kB, regardless of the number of writes. The rows take 12 kB, and most of \
                      the rest tracks unpublished deltas (40 bytes each, at most 16,384)",
@@ -562,16 +565,19 @@ fn signing() -> Section {
     Section {
         id: "signing",
         title: "Signatures and hashes",
-        about: "Microseconds to sign a commit, to verify a signature, and to hash a row. A live round trip (W13) and a \
-                two-way sync (W5) each take two signatures and two verifications.",
+        about: "These parts bound the other workloads. A live round trip (W13) and a two-way sync (W5) each take two \
+                signatures and two verifications. W5 hashes about 40 leaves for 10 changed rows, and about 1,570 for 1,000. \
+                The merge of W3 verifies one batch. Times are microseconds.",
         cases: vec![Case {
-            label: "one of each",
+            label: "once",
             setting: Setting { workload: "signing", ..BASE },
             contenders: with(&[OURS], &[]),
             metrics: vec![
                 metric("sign us", "sign", Less, Goal::None),
-                metric("check us", "check", Less, Goal::None),
-                metric("hash us", "hash", Less, Goal::None),
+                metric("check us", "verify", Less, Goal::None),
+                metric("hash us", "hash a row", Less, Goal::None),
+                metric("leaf us", "hash a leaf of 256 rows", Less, Goal::None),
+                metric("batch us", "verify 15 signatures in a batch", Less, Goal::None),
             ],
         }],
     }

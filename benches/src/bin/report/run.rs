@@ -1,7 +1,7 @@
 //! Runs one process for each round of each table cell, and takes the median.
 //!
-//! A slow cell gets fewer rounds, because long runs vary little. Each result is appended to a file, so that an
-//! interrupted run can resume.
+//! The contenders of a case take turns, so a change in the machine's speed affects them alike. A slow cell gets fewer rounds,
+//! because long runs vary little. Each result is appended to a file, so that an interrupted run can resume.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -28,7 +28,8 @@ pub(crate) struct Outcomes {
 
 /// The result of one cell.
 enum Cell {
-    Figures(Measures),
+    /// The figures of each round.
+    Figures(Vec<Measures>),
     /// The contender does not support the workload.
     Cannot,
     Trouble(String),
@@ -50,10 +51,10 @@ impl Outcomes {
         for section in sections {
             for case in &section.cases {
                 eprintln!("{} {}", section.id, case.label);
-                for contender in &case.contenders {
-                    if !outcomes.knows(&case.key(), contender.name) {
-                        outcomes.cell(case, contender, amount)?;
-                    }
+                let is_missing = |contender: &&Contender| !outcomes.knows(&case.key(), contender.name);
+                let missing: Vec<&Contender> = case.contenders.iter().filter(is_missing).collect();
+                for (contender, cell) in missing.iter().zip(rounds(case, &missing, amount)?) {
+                    outcomes.record(case, contender, cell)?;
                 }
             }
         }
@@ -73,10 +74,10 @@ impl Outcomes {
         std::fs::write(&self.notes, text).map_err(cannot)
     }
 
-    fn cell(&mut self, case: &Case, contender: &Contender, amount: Amount) -> Result<(), String> {
-        let words = case.words(contender, amount);
-        match rounds(&contender.program, &words, amount)? {
-            Cell::Figures(measures) => {
+    fn record(&mut self, case: &Case, contender: &Contender, cell: Cell) -> Result<(), String> {
+        match cell {
+            Cell::Figures(rounds) => {
+                let measures = median(&rounds);
                 let shown: Vec<String> = measures
                     .0
                     .iter()
@@ -113,19 +114,26 @@ pub(crate) fn beside(program: &str) -> Result<PathBuf, String> {
     Ok(own.with_file_name(program))
 }
 
-fn rounds(program: &str, words: &[String], amount: Amount) -> Result<Cell, String> {
+fn rounds(case: &Case, contenders: &[&Contender], amount: Amount) -> Result<Vec<Cell>, String> {
     let (most, enough, patience) = match amount {
         Amount::Full => (5, Duration::from_secs(6), Duration::from_secs(1800)),
         Amount::Quick => (2, Duration::from_secs(2), Duration::from_secs(60)),
     };
-    let (mut all, start) = (Vec::new(), Instant::now());
-    while all.len() < most && (all.is_empty() || start.elapsed() < enough) {
-        match once(program, words, patience)? {
-            Cell::Figures(measures) => all.push(measures),
-            other => return Ok(other),
+    let mut cells: Vec<_> = contenders.iter().map(|_| (Cell::Figures(Vec::new()), Duration::ZERO)).collect();
+    for _ in 0..most {
+        for (contender, (cell, spent)) in
+            contenders.iter().zip(&mut cells).filter(|(_, cell)| cell.1 < enough)
+        {
+            let Cell::Figures(all) = cell else { continue };
+            let start = Instant::now();
+            match once(&contender.program, &case.words(contender, amount), patience)? {
+                Cell::Figures(measures) => all.extend(measures),
+                other => *cell = other,
+            }
+            *spent += start.elapsed();
         }
     }
-    Ok(Cell::Figures(median(&all)))
+    Ok(cells.into_iter().map(|(cell, _)| cell).collect())
 }
 
 fn once(program: &str, words: &[String], patience: Duration) -> Result<Cell, String> {
@@ -137,7 +145,7 @@ fn once(program: &str, words: &[String], patience: Duration) -> Result<Cell, Str
     command.arg(patience.as_secs().to_string()).arg(path).args(words).stdout(Stdio::piped());
     let output = command.output().map_err(|error| format!("cannot start {program}: {error}"))?;
     Ok(match output.status.code() {
-        Some(0) => Cell::Figures(Measures::parse(&String::from_utf8_lossy(&output.stdout))),
+        Some(0) => Cell::Figures(vec![Measures::parse(&String::from_utf8_lossy(&output.stdout))]),
         Some(code) if code == i32::from(CANNOT) => Cell::Cannot,
         Some(124) => Cell::Trouble(format!("over {} s", patience.as_secs())),
         _ => {

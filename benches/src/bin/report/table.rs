@@ -47,7 +47,8 @@ Unless noted, a row has a key of 16 hexadecimal characters and a value of 32 (48
 ";
 
 const METHOD: &str = "
-Times are CPU time unless noted: the median of up to five rounds, accurate to about 30 %. The allocator counts the heap.
+Times are CPU time unless noted: the median of up to five rounds, in which the libraries take turns. They are accurate to about 30 %.
+A virtual machine's speed can vary twofold, so compare times within one row only. The allocator counts the heap.
 Bytes and messages are exact. Each program verifies its result, by reading all rows back or comparing both replicas.
 
 `rejoin` is the engine with signatures, hashes and its log. `rejoin value` is the same data type without an engine.
