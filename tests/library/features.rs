@@ -279,6 +279,36 @@ async fn a_replay_passes_a_requirement_that_was_taken_back() -> Result<()> {
     Ok(())
 }
 
+/// A second stream replaced the one of such a replay. The device then held the requirement, and refused every peer for good.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_interrupted_replay_continues_past_the_requirement() -> Result<()> {
+    let later = Device::new(Version::Later).await?;
+    let there = later.node.create("board").await?;
+    let (_ada, board) = Device::join(Version::Today, &there).await?;
+    board.joined(PATIENCE).await?;
+    // On a busy machine, a replay may end before the interruption.
+    for letter in ["a", "b", "c", "d", "e"] {
+        board.set_isolated(true).await?;
+        declare(&there, "moves", true).await?;
+        for key in 0..30_u8 {
+            there.map("noise").put(key, letter.repeat(200_000)).await?;
+        }
+        there.map::<String, bool>("rejoin/features").remove("moves").await?;
+        board.set_isolated(false).await?;
+        until("the replay begins", || notices(&board).len() == 1 || board.root().ok() == there.root().ok())
+            .await;
+        board.set_isolated(true).await?;
+        sleep(A_WHILE).await;
+        let is_between = !board.required()?.is_empty();
+        board.set_isolated(false).await?;
+        equal(&there, &board).await;
+        if is_between {
+            return Ok(());
+        }
+    }
+    panic!("no replay was interrupted between the two writes");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_keeps_its_data_from_a_released_hub_in_both_directions() -> Result<()> {
     let hub = Device::new(Version::Released).await?;

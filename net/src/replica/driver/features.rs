@@ -28,8 +28,9 @@ pub(super) fn follow(streams: &mut Streams, outputs: &[Output]) {
     if is_alone || !state.read_features() {
         return;
     }
-    drop(state);
     let checked = streams.links.iter().filter(|(_, link)| link.is_checked);
+    checked.clone().for_each(|(session, link)| state.note_requirements_held(*session, link.peer));
+    drop(state);
     for session in checked.map(|(session, _)| *session).collect::<Vec<_>>() {
         refuse_if_lacking(streams, session);
     }
@@ -73,7 +74,7 @@ fn refuse_if_lacking(streams: &mut Streams, session: SessionId) -> bool {
     let Some(link) = streams.links.get(&session) else { return false };
     let state = streams.shared.state();
     let held = state.engine.as_ref().and_then(|engine| engine.held_by(session));
-    let lacking = state.features.lacking(link.edition, held);
+    let lacking = state.features.lacking(link.peer, link.edition, held);
     drop(state);
     if lacking.is_empty() {
         return false;

@@ -162,8 +162,9 @@ impl Streams {
     /// Ends a stream that the engine still has.
     pub(super) fn end(&mut self, session: SessionId) {
         let Some(&Link { peer, has_answered, .. }) = self.links.get(&session) else { return };
-        // Before the engine forgets the last receipts.
+        // Before the engine forgets what the peer holds.
         self.shared.state().read_receipts(session, peer);
+        self.shared.state().note_requirements_held(session, peer);
         self.shared.input(Input::Disconnected { session });
         if !has_answered {
             self.syncs.retry(session);

@@ -33,12 +33,14 @@ pub(crate) struct Features {
     pub(crate) are_rows_stale: bool,
     /// Oldest first.
     met: Vec<Met>,
+    /// The writes that require a feature that this device lacks, each with a peer that is known to hold it.
+    replayed: Vec<(PeerId, Dot)>,
 }
 
 impl Features {
     pub(crate) fn new(own: u8, is_tab: bool) -> Self {
-        let (declared, with_rows, met) = (Vec::new(), Vec::new(), Vec::new());
-        Self { own, is_tab, declared, declared_at: None, with_rows, are_rows_stale: true, met }
+        let (declared, with_rows, met, replayed) = Default::default();
+        Self { own, is_tab, declared, declared_at: None, with_rows, are_rows_stale: true, met, replayed }
     }
 
     /// Reads the features if rows have changed, and returns whether the features have. A failed read is repeated by the next call.
@@ -48,6 +50,7 @@ impl Features {
             && let Ok(now) = declared(rows)
         {
             has_changed = now != self.declared;
+            self.replayed.retain(|(_, write)| now.iter().any(|(_, writes)| writes.contains(write)));
             (self.declared, self.declared_at) = (now, rows.state());
         }
         if self.are_rows_stale
@@ -71,10 +74,25 @@ impl Features {
     ///
     /// A requirement does not count if the peer has it already, by `held`. That peer has sent it in a replay of its log, and the
     /// write that takes it back follows. Otherwise the peer could not hold it, or would have refused this device.
-    pub(crate) fn lacking(&self, edition: u8, held: Option<&VersionVector>) -> Vec<Feature> {
-        let counts = |write: &Dot| !self.is_tab && held.is_none_or(|held| !held.contains(write));
+    pub(crate) fn lacking(&self, peer: PeerId, edition: u8, held: Option<&VersionVector>) -> Vec<Feature> {
+        // A peer of a lower edition may not refuse by itself.
+        let was_held = |write: &Dot| edition >= self.own && self.replayed.contains(&(peer, *write));
+        let counts =
+            |write: &Dot| !self.is_tab && !was_held(write) && held.is_none_or(|held| !held.contains(write));
         let required = self.declared.iter().filter(|(_, writes)| writes.iter().any(counts));
         required.map(|(feature, _)| feature).filter(|it| !it.is_in(edition.min(self.own))).cloned().collect()
+    }
+
+    /// Remembers which requirements a peer holds. A new stream is checked before its hello shows that, and must continue the replay.
+    pub(crate) fn note_held(&mut self, rows: &Reader<'_, Storage>, peer: PeerId, held: &VersionVector) {
+        let Ok(declared) = declared(rows) else { return };
+        for (feature, writes) in declared {
+            for write in writes {
+                if !self.knows(&feature) && held.contains(&write) && !self.replayed.contains(&(peer, write)) {
+                    self.replayed.push((peer, write));
+                }
+            }
+        }
     }
 
     pub(crate) fn knows(&self, feature: &Feature) -> bool {

@@ -283,6 +283,15 @@ impl State {
         all
     }
 
+    /// See [`Features::note_held`].
+    pub(crate) fn note_requirements_held(&mut self, session: SessionId, peer: PeerId) {
+        if let Some(engine) = &self.engine
+            && let Some(held) = engine.held_by(session)
+        {
+            self.features.note_held(&engine.reader(), peer, held);
+        }
+    }
+
     /// Reads the features of the space if rows have changed, and returns whether the features have.
     pub(crate) fn read_features(&mut self) -> bool {
         let has_changed = self.engine.as_ref().is_some_and(|engine| self.features.read(&engine.reader()));
