@@ -159,6 +159,23 @@ fn a_root_recomputes_only_changed_nodes() {
     assert_eq!(opened.stale.len(), 1, "one block was marked when the process ended");
 }
 
+/// A root may be asked for while a commit is in flight. The next root then needs nodes that no commit has stored.
+#[test]
+fn unsaved_children_hide_the_stored_ones() {
+    let mut store = MemoryStore::new();
+    let mut tree = LiveTree::open(&store, tree::LEAF_DOTS).unwrap();
+    for (put, run) in [(true, (0, 1, 7_000)), (false, (0, 256, 300))] {
+        commit(&mut store, &mut tree, put, run, true);
+        tree.live_root(&store, &replica(0), SEQ).unwrap();
+    }
+    assert!(tree.unsaved.values().any(Option::is_none), "one block has no dots left");
+    let top = Range::top(replica(0), SEQ);
+    for range in [top, top.child(0), top.child(1)] {
+        let single = range.children().map(|(_, child)| tree.node(&store, &child).unwrap());
+        assert!(single.eq(tree.child_nodes(&store, range).unwrap()), "{range:?}");
+    }
+}
+
 #[test]
 fn many_writes_to_few_keys_leave_few_marks() {
     let mut store = MemoryStore::new();
