@@ -279,7 +279,7 @@ async fn a_replay_passes_a_requirement_that_was_taken_back() -> Result<()> {
     Ok(())
 }
 
-/// A second stream replaced the one of such a replay. The device then held the requirement, and refused every peer for good.
+/// A new stream interrupted a replay after the requirement and before its removal. The device then refused every peer for ever.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_replay_continues_past_the_requirement() -> Result<()> {
     let later = Device::new(Version::Later).await?;
