@@ -59,7 +59,7 @@ pub(crate) fn hash(domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let mut filled = 0;
     for part in [&length, domain].into_iter().chain(parts.iter().copied()) {
         let Some(room) = whole.get_mut(filled..filled + part.len()) else {
-            return hash_parts(&length, domain, parts);
+            return hash_long(domain, parts);
         };
         room.copy_from_slice(part);
         filled += part.len();
@@ -69,14 +69,9 @@ pub(crate) fn hash(domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
 
 const SHORT: usize = 256;
 
-fn hash_parts(length: &[u8], domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
-    let mut hasher = blake3::Hasher::new();
-    hasher.update(length);
-    hasher.update(domain);
-    for part in parts {
-        hasher.update(part);
-    }
-    *hasher.finalize().as_bytes()
+fn hash_long(domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
+    let room = parts.iter().map(|part| part.len()).sum();
+    hash_written(domain, room, |whole| parts.iter().for_each(|part| whole.extend_from_slice(part)))
 }
 
 /// Like [`hash`], over the bytes that `write` appends, about `room` of them. The input is built directly behind its domain,
@@ -409,11 +404,13 @@ mod tests {
     }
 
     #[test]
-    fn hash_written_equals_hash() {
-        for length in [0, 1, 255, 1024, 6145] {
-            let bytes = alloc::vec![7; length];
-            let written = hash_written(domain::TREE, length, |out| out.extend_from_slice(&bytes));
-            assert_eq!(written, hash(domain::TREE, &[&bytes]));
+    fn short_and_long_inputs_hash_as_their_parts() {
+        for length in (230..260).chain([0, 1, 1024, 6145]) {
+            let bytes: Vec<u8> = (0..=250).cycle().take(length).collect();
+            let mut hasher = blake3::Hasher::new();
+            hasher.update(&[u8::try_from(domain::TREE.len()).unwrap()]).update(domain::TREE).update(&bytes);
+            let (front, back) = bytes.split_at(length / 3);
+            assert_eq!(hash(domain::TREE, &[front, back]), *hasher.finalize().as_bytes(), "{length}");
         }
     }
 

@@ -26,7 +26,7 @@ use crate::clock::Timestamp;
 use crate::codec::{self, BoundedVec, number};
 use crate::error::CodecError;
 use crate::gather::gather;
-use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash, hash_written};
+use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash};
 use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, DEPS, SEQS};
 use crate::row::stored::{take_array, take_sized};
 use crate::row::{DotRuns, Entry, Payload, RowKey};
@@ -308,10 +308,7 @@ pub(crate) fn take_put<'a>(rest: &mut &'a [u8]) -> Result<(u32, &'a [u8], &'a [u
 
 /// The head of a replica's chain after the delta with these canonical bytes.
 pub(crate) fn chain_after(space: &SpaceId, replica: &ReplicaId, previous: &Chain, bytes: &[u8]) -> Chain {
-    let parts: [&[u8]; 4] = [&space.0, replica.as_bytes(), &previous.0, bytes];
-    Chain(hash_written(domain::CHAIN, 80 + bytes.len(), |whole| {
-        parts.iter().for_each(|part| whole.extend_from_slice(part))
-    }))
+    Chain(hash(domain::CHAIN, &[&space.0, replica.as_bytes(), &previous.0, bytes]))
 }
 
 /// The head of a replica's chain before its first delta.
