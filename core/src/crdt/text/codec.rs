@@ -76,6 +76,14 @@ impl Encoder {
         self.text.len() + self.operations.len()
     }
 
+    /// Begins another row, and keeps the buffers.
+    fn clear(&mut self) {
+        let Self { mut text, mut operations, whole, .. } = core::mem::take(self);
+        text.clear();
+        operations.clear();
+        (self.text, self.operations, self.whole) = (text, operations, whole);
+    }
+
     #[inline]
     pub(super) fn letters(&mut self, piece: &Piece<&str>) {
         self.seek(piece.id);
@@ -203,8 +211,8 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
     let (text, mut bytes) = bytes.split_at_checked(length)?;
     let mut text = core::str::from_utf8(text).ok()?;
     let (is_ascii, mut cursor) = (text.is_ascii(), Cursor::default());
-    // The run at each depth of the path, if a letter has used it. Its later letters share the allocation.
-    let (mut path, mut runs): (Vec<Step>, Vec<Option<Run>>) = Default::default();
+    // For each depth of the path, the first piece in that run. Later ones share its allocation.
+    let (mut path, mut firsts) = (Vec::new(), [None; DEPTH]);
     while !bytes.is_empty() {
         match number::take(&mut bytes).ok()? {
             SESSION => {
@@ -216,8 +224,7 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
             SHIFT => cursor.shift = take_near(&mut bytes, cursor.shift, i32::MAX)?,
             operation if operation & 3 == RUN => {
                 let kept = take_path(operation >> 2, &mut bytes, &mut cursor, &mut path)?;
-                runs.truncate(kept);
-                runs.resize(path.len(), None);
+                firsts[kept..path.len()].fill(None);
             }
             operation => {
                 let count = i32::try_from(operation >> 2)
@@ -238,7 +245,11 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
                         }
                     };
                     let (letters, rest) = text.split_at_checked(length)?;
-                    let run = runs.last_mut()?.get_or_insert_with(|| path.as_slice().into()).clone();
+                    let first = *firsts[path.len().checked_sub(1)?].get_or_insert(facts.letters.len());
+                    let run = facts
+                        .letters
+                        .get(first)
+                        .map_or_else(|| path[..].into(), |first| first.place.run.clone());
                     facts.letters.push(Piece { id, place: Place { run, index }, count, text: letters });
                     (text, cursor.index) = (rest, index + count);
                 } else {
@@ -318,9 +329,15 @@ impl RowWriter {
     /// Ends the open row.
     pub(super) fn cut(&mut self) {
         if self.open.len() > 0 {
-            let mut row = core::mem::take(&mut self.open);
-            self.full.push((row.payload(), row.first..row.cursor.id()));
+            self.full.push((self.open.payload(), self.open.first..self.open.cursor.id()));
+            self.open.clear();
         }
+    }
+
+    /// Discards all rows.
+    pub(super) fn clear(&mut self) {
+        self.full.clear();
+        self.open.clear();
     }
 
     pub(super) fn finish(mut self) -> Vec<Encoded> {

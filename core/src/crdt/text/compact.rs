@@ -8,7 +8,7 @@ use core::ops::Range;
 
 use super::codec::{Encoded, ROW_BYTES, RowWriter, decode};
 use super::loaded::{Held, LoadedText};
-use super::piece::{Facts, Id, overlapping, united};
+use super::piece::{Facts, Id, Piece, narrow, overlapping, united};
 use super::rope::Unit;
 use super::session::Class;
 use crate::planted::TextRule;
@@ -102,8 +102,8 @@ impl LoadedText {
         if !TextRule::PagesKeepDeletions.is_kept() {
             facts.deleted.clear();
         }
-        let notes = encode(&facts.inside(&kept), &[]);
-        (old, encode(&facts.outside(&kept), &kept), notes, has_more)
+        let Output { pages, notes, .. } = encode(facts, &kept);
+        (old, pages.finish(), notes.finish(), has_more)
     }
 }
 
@@ -123,24 +123,91 @@ fn take<'a>(
     true
 }
 
-/// Writes a sum in the order of its ids. No row reaches across one of `gaps`.
-fn encode(facts: &Facts<'_>, mut gaps: &[Range<Id>]) -> Vec<Encoded> {
-    let (mut writer, mut letters, mut deleted) =
-        (RowWriter::default(), &facts.letters[..], &facts.deleted[..]);
-    while !letters.is_empty() || !deleted.is_empty() {
-        let next = [letters.first().map(|piece| piece.id), deleted.first().map(|ids| ids.start)]
-            .map(|id| id.unwrap_or(Id::MAX));
-        while gaps.first().is_some_and(|gap| gap.start < next[0].min(next[1])) {
-            writer.cut();
-            gaps = &gaps[1..];
+/// The new rows of a compaction. Facts about the ids of the pages that stay go into notes.
+struct Output<'a> {
+    pages: RowWriter,
+    notes: RowWriter,
+    kept: &'a [Range<Id>],
+}
+
+impl Output<'_> {
+    /// The writer for the first of some ids, and where its part of them ends. No page reaches across a kept one.
+    #[inline]
+    fn writer(&mut self, ids: &Range<Id>) -> (&mut RowWriter, Id) {
+        while self.kept.first().is_some_and(|kept| kept.end <= ids.start) {
+            self.pages.cut();
+            self.kept = &self.kept[1..];
         }
-        if next[0] < next[1] {
-            writer.letters(&letters[0]);
-            letters = &letters[1..];
-        } else {
-            writer.deleted(&deleted[0]);
-            deleted = &deleted[1..];
+        match self.kept.first() {
+            Some(kept) if kept.start <= ids.start => (&mut self.notes, kept.end.min(ids.end)),
+            next => (&mut self.pages, next.map_or(ids.end, |kept| kept.start.min(ids.end))),
         }
     }
-    writer.finish()
+
+    fn deleted(&mut self, mut ids: Range<Id>) {
+        while !ids.is_empty() {
+            let (writer, end) = self.writer(&ids);
+            writer.deleted(&(ids.start..end));
+            ids.start = end;
+        }
+    }
+
+    #[inline]
+    fn letters(&mut self, mut piece: Piece<&str>) {
+        loop {
+            match self.writer(&piece.ids()) {
+                (writer, end) if end == piece.ids().end => return writer.letters(&piece),
+                (writer, end) => writer.letters(&piece.take(narrow(end - piece.id))),
+            }
+        }
+    }
+}
+
+/// Writes a sum in the order of its ids.
+fn encode<'a>(facts: Facts<'_>, kept: &'a [Range<Id>]) -> Output<'a> {
+    let mut output = Output { pages: RowWriter::default(), notes: RowWriter::default(), kept };
+    let mut deleted = facts.deleted.into_iter().peekable();
+    for piece in facts.letters {
+        while let Some(ids) = deleted.next_if(|ids| ids.start <= piece.id) {
+            output.deleted(ids);
+        }
+        output.letters(piece);
+    }
+    deleted.for_each(|ids| output.deleted(ids));
+    output
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::string::String;
+    use alloc::vec;
+
+    use super::*;
+    use crate::crdt::text::place::{Place, Step};
+
+    /// The letters and the deleted ids of each row.
+    fn stated(writer: RowWriter) -> Vec<(String, Vec<Id>)> {
+        let read = |(payload, _): Encoded| {
+            let mut facts = Facts::default();
+            assert!(decode(&payload, &mut facts));
+            (
+                facts.letters.iter().map(|piece| piece.text).collect(),
+                facts.deleted.into_iter().flatten().collect(),
+            )
+        };
+        writer.finish().into_iter().map(read).collect()
+    }
+
+    #[test]
+    fn facts_about_kept_pages_go_into_notes_and_no_page_reaches_across_them() {
+        let place = Place { run: [Step { rank: 0, owner: 1, turn: 1, session: 2 }].into(), index: 0 };
+        let letters = vec![Piece { id: 0, place, count: 12, text: "abcdefghijkl" }];
+        let facts = Facts { letters, deleted: vec![6..10, 13..14] }.summed();
+        let Output { pages, notes, .. } = encode(facts, &[2..4, 7..9]);
+        assert_eq!(
+            stated(pages),
+            [("ab".into(), vec![]), ("ef".into(), vec![6]), ("kl".into(), vec![9, 13])]
+        );
+        assert_eq!(stated(notes), [("cd".into(), vec![7, 8])]);
+    }
 }

@@ -78,8 +78,8 @@ impl Letters {
     /// Removes letters and adds others. Each must have been added, or not, before.
     pub(super) fn change<'a>(
         &mut self,
-        removed: &[Piece<&'a str>],
-        added: &[Piece<&'a str>],
+        removed: Vec<Piece<&'a str>>,
+        added: Vec<Piece<&'a str>>,
         mut report: Reporting<'_>,
     ) {
         if self.shown.size() == Size::default() {
@@ -102,7 +102,7 @@ impl Letters {
     }
 
     /// Fills an empty text.
-    fn fill(&mut self, pieces: &[Piece<&str>], report: Reporting<'_>) {
+    fn fill(&mut self, pieces: Vec<Piece<&str>>, report: Reporting<'_>) {
         for twin in in_order(pieces, &mut |part| self.shown.push(part)) {
             self.add(0, twin, None);
         }

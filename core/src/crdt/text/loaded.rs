@@ -314,7 +314,7 @@ impl LoadedText {
         });
         let gone: Vec<Held> = letters.iter().filter_map(|(key, _)| self.rows.remove(key)).collect();
         if gone.is_empty() && self.rows.values().all(|held| held.extent.is_empty()) {
-            self.letters.change(&[], &new.summed().letters, report);
+            self.letters.change(Vec::new(), new.live(), report);
         } else {
             let mut old = facts_of(gone.iter());
             let ids = united(old.ids().chain(new.ids()).collect());
@@ -330,9 +330,9 @@ impl LoadedText {
             // Rows that contradict each other can give an id another letter. The earlier one must leave first.
             let ids = united(added.iter().map(|piece| piece.ids()).collect());
             if removed.iter().any(|piece| !overlapping(&ids, &piece.ids()).is_empty()) {
-                self.letters.change(&core::mem::take(&mut removed), &[], report.as_deref_mut());
+                self.letters.change(core::mem::take(&mut removed), Vec::new(), report.as_deref_mut());
             }
-            self.letters.change(&removed, &added, report);
+            self.letters.change(removed, added, report);
         }
         for ((key, _), held) in letters.iter().zip(held).filter(|(_, held)| !held.payloads.is_empty()) {
             self.rows.insert(key.clone(), held);

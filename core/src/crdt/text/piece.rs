@@ -62,12 +62,24 @@ impl<'a> Piece<&'a str> {
     /// Removes the first `count` letters, and returns them.
     #[inline]
     pub(super) fn take(&mut self, count: i32) -> Self {
+        let (id, place) = (self.id, self.place.clone());
+        Self { id, place, count, text: self.skip(count) }
+    }
+
+    /// Removes the first `count` letters, and returns their text.
+    #[inline]
+    fn skip(&mut self, count: i32) -> &'a str {
         let (text, rest) = self.text.split_at(byte_of(self.text, wide(self.count), wide(count)));
-        let first = Self { id: self.id, place: self.place.clone(), count, text };
         self.id += wide(count) as Id;
         self.place.index += count;
         (self.count, self.text) = (self.count - count, rest);
-        first
+        text
+    }
+
+    /// Keeps only the first `count` letters.
+    #[inline]
+    fn truncate(&mut self, count: i32) {
+        (self.text, self.count) = (&self.text[..byte_of(self.text, wide(self.count), wide(count))], count);
     }
 
     /// Like [`Piece::take`] for the letters that fill about `bytes`, and at least one.
@@ -126,40 +138,38 @@ pub(super) fn overlapping<'a>(ranges: &'a [Range<Id>], ids: &Range<Id>) -> &'a [
     &ranges[..ranges.iter().take_while(|range| range.start < ids.end).count()]
 }
 
-/// Visits the parts of `ids` that lie inside of the [united] ranges, or else those outside.
-fn cut(ids: Range<Id>, ranges: &[Range<Id>], is_inside: bool, visit: &mut dyn FnMut(Range<Id>)) {
-    let mut from = ids.start;
-    for range in overlapping(ranges, &ids).iter().chain([&(ids.end..ids.end)]) {
-        let inside = range.start.max(ids.start)..range.end.min(ids.end);
-        let part = if is_inside { inside.clone() } else { from..inside.start };
-        from = inside.end;
-        if !part.is_empty() {
-            visit(part);
-        }
-    }
+/// The parts of `ids` that lie inside of the [united] ranges.
+fn within(ids: Range<Id>, ranges: &[Range<Id>]) -> impl Iterator<Item = Range<Id>> {
+    overlapping(ranges, &ids).iter().map(move |range| range.start.max(ids.start)..range.end.min(ids.end))
 }
 
-/// The letters whose ids lie outside of the [united] ranges.
-pub(super) fn outside<'a>(letters: Vec<Piece<&'a str>>, ranges: &[Range<Id>]) -> Vec<Piece<&'a str>> {
-    if ranges.is_empty() {
-        return letters;
-    }
-    let (mut kept, mut next) = (Vec::with_capacity(letters.len() + letters.len().min(ranges.len())), 0);
-    for piece in letters {
-        // The first range that ends after the piece begins. For sorted letters it is near the previous one.
+/// The letters whose ids lie outside of the [united] ranges. Their order may change.
+pub(super) fn outside<'a>(mut letters: Vec<Piece<&'a str>>, ranges: &[Range<Id>]) -> Vec<Piece<&'a str>> {
+    let (mut parts, mut next) = (Vec::new(), 0);
+    letters.retain_mut(|piece| {
+        // The first range that ends after the piece begins. Within a page it is near the previous one.
         let is_passed = |range: &Range<Id>| range.end <= piece.id;
         next += ranges[next..].iter().take(4).take_while(|range| is_passed(range)).count();
         if ranges.get(next).is_some_and(is_passed) || !ranges[..next].last().is_none_or(is_passed) {
             next = ranges.partition_point(is_passed);
         }
-        let count = ranges[next..].iter().take_while(|range| range.start < piece.ids().end).count();
-        if count == 0 {
-            kept.push(piece);
-        } else {
-            cut(piece.ids(), &ranges[next..next + count], false, &mut |part| kept.push(piece.part(&part)));
+        for range in &ranges[next..] {
+            if range.start >= piece.ids().end {
+                break;
+            }
+            if range.end >= piece.ids().end {
+                piece.truncate(narrow(range.start.saturating_sub(piece.id)));
+                break;
+            }
+            if range.start > piece.id {
+                parts.push(piece.take(narrow(range.start - piece.id)));
+            }
+            piece.skip(narrow(range.end - piece.id));
         }
-    }
-    kept
+        piece.count > 0
+    });
+    letters.append(&mut parts);
+    letters
 }
 
 /// The ids that are the same letters at the same places in two [sums](Facts::summed).
@@ -200,7 +210,18 @@ fn once(pieces: Vec<Piece<&str>>) -> Vec<Piece<&str>> {
     all
 }
 
-impl Facts<'_> {
+/// The letters that are not deleted. `deleted` is [united].
+fn undeleted<'a>(letters: Vec<Piece<&'a str>>, deleted: &[Range<Id>]) -> Vec<Piece<&'a str>> {
+    if TextRule::DeletionsWin.is_kept() { outside(letters, deleted) } else { letters }
+}
+
+/// Sorts letters by id, and lists each id once.
+fn sorted(mut letters: Vec<Piece<&str>>) -> Vec<Piece<&str>> {
+    letters.sort_by_key(|piece| piece.id);
+    if letters.is_sorted_by(|one, next| one.ids().end <= next.id) { letters } else { once(letters) }
+}
+
+impl<'a> Facts<'a> {
     /// No facts yet, with room for those that rows of this size usually state.
     pub(super) fn for_bytes(bytes: usize) -> Self {
         let count = (bytes / 16).min(1 << 15);
@@ -208,36 +229,29 @@ impl Facts<'_> {
     }
 
     /// The live letters and the deleted ids, each once and sorted by id.
-    pub(super) fn summed(mut self) -> Self {
-        self.letters.sort_by_key(|piece| piece.id);
-        if !self.letters.is_sorted_by(|one, next| one.ids().end <= next.id) {
-            self.letters = once(self.letters);
-        }
+    pub(super) fn summed(self) -> Self {
         let deleted = united(self.deleted);
-        let removed = if TextRule::DeletionsWin.is_kept() { &deleted[..] } else { &[] };
-        Self { letters: outside(self.letters, removed), deleted }
+        Self { letters: sorted(undeleted(self.letters, &deleted)), deleted }
+    }
+
+    /// The letters of [`Facts::summed`] in any order. It sorts only their ids, unless some are listed twice.
+    pub(super) fn live(self) -> Vec<Piece<&'a str>> {
+        let letters = undeleted(self.letters, &united(self.deleted));
+        // An id has 96 bits, so its count fits behind it.
+        let mut ids: Vec<u128> =
+            letters.iter().map(|piece| piece.id << 32 | wide(piece.count) as u128).collect();
+        ids.sort();
+        let is_once = ids.is_sorted_by(|one, next| (one >> 32) + (one & 0xffff_ffff) <= next >> 32);
+        if is_once { letters } else { sorted(letters) }
     }
 
     /// The facts about the ids inside of the [united] ranges.
     pub(super) fn inside(&self, ranges: &[Range<Id>]) -> Self {
-        let mut letters = Vec::new();
-        for piece in &self.letters {
-            cut(piece.ids(), ranges, true, &mut |part| letters.push(piece.part(&part)));
+        let parts = |piece| within(Piece::ids(piece), ranges).map(|part| piece.part(&part));
+        Self {
+            letters: self.letters.iter().flat_map(parts).collect(),
+            deleted: self.deleted.iter().flat_map(|ids| within(ids.clone(), ranges)).collect(),
         }
-        Self { letters, deleted: self.cut_deleted(ranges, true) }
-    }
-
-    /// The facts about all other ids.
-    pub(super) fn outside(self, ranges: &[Range<Id>]) -> Self {
-        Self { deleted: self.cut_deleted(ranges, false), letters: outside(self.letters, ranges) }
-    }
-
-    fn cut_deleted(&self, ranges: &[Range<Id>], is_inside: bool) -> Vec<Range<Id>> {
-        let mut deleted = Vec::with_capacity(if is_inside { 0 } else { self.deleted.len() });
-        self.deleted
-            .iter()
-            .for_each(|ids| cut(ids.clone(), ranges, is_inside, &mut |part| deleted.push(part)));
-        deleted
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = Range<Id>> {
@@ -249,4 +263,46 @@ impl Facts<'_> {
 #[inline]
 pub(super) fn continues(end: Id, last: At<'_>, id: Id, place: &Place) -> bool {
     end == id && last.index == place.index && is_same(last.run, &place.run)
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeSet;
+
+    use rejoin_testkit::properties;
+
+    use super::*;
+
+    /// The letter of each id, with one to four bytes.
+    const LETTERS: &str = "aä€😀bcdöefgh€ijklmn😀opqrstüvwxyz0123456789";
+
+    fn ids(&(start, count): &(u8, u8)) -> Range<Id> {
+        Id::from(start % 32)..Id::from(start % 32 + 1 + count % 7)
+    }
+
+    fn letters(pieces: &[Piece<&str>]) -> Vec<(Id, i32, char)> {
+        let of = |piece: &Piece<&str>| {
+            assert_eq!((piece.count > 0, wide(piece.count)), (true, piece.text.chars().count()));
+            let numbered = piece.ids().zip(piece.place.index..).zip(piece.text.chars());
+            numbered.map(|((id, index), letter)| (id, index, letter)).collect::<Vec<_>>()
+        };
+        pieces.iter().flat_map(of).collect()
+    }
+
+    properties! {
+        fn a_letter_is_live_once_if_it_is_listed_and_not_deleted(listed: Vec<(u8, u8)>, deleted: Vec<(u8, u8)>) -> bool {
+            let (listed, deleted) = (&listed[..listed.len() % 6], &deleted[..deleted.len() % 8]);
+            let place = Place { run: [].into(), index: 5 };
+            let all = Piece { id: 0, place, count: narrow(LETTERS.chars().count()), text: LETTERS };
+            let facts = Facts {
+                letters: listed.iter().map(|range| all.part(&ids(range))).collect(),
+                deleted: deleted.iter().map(ids).collect(),
+            };
+            let mut expected: BTreeSet<_> = letters(&facts.letters).into_iter().collect();
+            expected.retain(|(id, ..)| !facts.deleted.iter().any(|ids| ids.contains(id)));
+            let mut live = letters(&facts.clone().live());
+            live.sort_unstable();
+            live.iter().eq(&expected) && letters(&facts.summed().letters) == live
+        }
+    }
 }

@@ -7,13 +7,38 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use super::piece::Piece;
-use super::place::common;
+use super::place::{Step, common};
 
-/// A path at one depth: a rank and the rest of its step, or the index of the letter where the path ends. Places sort as their levels do.
-type Level = (i32, Option<(u32, i32, u32)>);
+/// A path at one depth: its step, or the index of the letter where the path ends. Places sort as their levels do.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Level(u128);
+
+/// Maps signed numbers to unsigned ones in the same order.
+const SIGN: u32 = 1 << 31;
+
+impl Level {
+    /// It has the lowest turn, which no run has. So it sorts before the runs of its rank.
+    const fn letter(index: i32) -> Self {
+        Self::child(Step { rank: index, owner: 0, turn: i32::MIN, session: 0 })
+    }
+
+    const fn child(Step { rank, owner, turn, session }: Step) -> Self {
+        let (rank, turn) = (rank.cast_unsigned() ^ SIGN, turn.cast_unsigned() ^ SIGN);
+        Self((rank as u128) << 96 | (owner as u128) << 64 | (turn as u128) << 32 | session as u128)
+    }
+
+    const fn rank(self) -> i32 {
+        ((self.0 >> 96) as u32 ^ SIGN).cast_signed()
+    }
+
+    const fn is_letter(self) -> bool {
+        self.0 << 32 == 0
+    }
+}
 
 struct Walk<'w, 'a> {
-    pieces: &'w [Piece<&'a str>],
+    /// Each piece until it is visited.
+    pieces: Vec<Option<Piece<&'a str>>>,
     /// How many steps each piece shares with the previous one.
     shared: Vec<usize>,
     /// For each run on the way down, what it contains: its own pieces, and ranges of pieces in one child.
@@ -22,14 +47,17 @@ struct Walk<'w, 'a> {
     visit: &'w mut dyn FnMut(Piece<&'a str>),
 }
 
+const ONCE: &str = "the walk reaches each piece once";
+
 /// Visits the letters in order, in parts that no other piece interrupts. Returns the pieces that share a place with a visited one.
 pub(super) fn in_order<'a>(
-    pieces: &[Piece<&'a str>],
+    pieces: Vec<Piece<&'a str>>,
     visit: &mut dyn FnMut(Piece<&'a str>),
 ) -> Vec<Piece<&'a str>> {
     let shared = pieces.windows(2).map(|pair| common(&pair[0].place.run, &pair[1].place.run));
     let (shared, stack) =
-        ([0].into_iter().chain(shared).collect(), alloc::vec![((0, None), 0..pieces.len())]);
+        ([0].into_iter().chain(shared).collect(), alloc::vec![(Level::letter(0), 0..pieces.len())]);
+    let pieces = pieces.into_iter().map(Some).collect();
     let mut walk = Walk { pieces, shared, stack, twins: Vec::new(), visit };
     walk.run(0..1, 0);
     walk.twins
@@ -43,26 +71,29 @@ impl<'a> Walk<'_, 'a> {
         self.stack[first..].sort_by_key(|item| item.0);
         // What is left of the run's last piece, and the index after it.
         let (mut open, mut end, mut at): (Option<Piece<&'a str>>, _, _) = (None, i32::MIN, first);
-        while let Some(((rank, child), numbers)) = self.stack.get(at).cloned() {
-            let (piece, from) = (&self.pieces[numbers.start], at);
+        while let Some((level, numbers)) = self.stack.get(at).cloned() {
+            let (rank, from) = (level.rank(), at);
             at += 1;
-            if child.is_none() && rank < end {
-                self.twins.push(piece.clone());
-            } else if child.is_none() {
-                end = rank + piece.count;
-                open.replace(piece.clone()).into_iter().for_each(&mut *self.visit);
-            } else {
-                let before = open.take_if(|_| end <= rank + 1).or_else(|| {
-                    let rest = open.as_mut().filter(|rest| rest.place.index <= rank)?;
-                    Some(rest.take(rank + 1 - rest.place.index))
-                });
-                before.into_iter().for_each(&mut *self.visit);
-                at += self.stack[at..].iter().take_while(|item| item.0 == (rank, child)).count();
-                if at - from == 1 && numbers.len() == 1 {
-                    (self.visit)(piece.clone());
+            if level.is_letter() {
+                let piece = self.pieces[numbers.start].take().expect(ONCE);
+                if rank < end {
+                    self.twins.push(piece);
                 } else {
-                    self.run(from..at, depth + 1);
+                    end = rank + piece.count;
+                    open.replace(piece).into_iter().for_each(&mut *self.visit);
                 }
+                continue;
+            }
+            let before = open.take_if(|_| end <= rank + 1).or_else(|| {
+                let rest = open.as_mut().filter(|rest| rest.place.index <= rank)?;
+                Some(rest.take(rank + 1 - rest.place.index))
+            });
+            before.into_iter().for_each(&mut *self.visit);
+            at += self.stack[at..].iter().take_while(|item| item.0 == level).count();
+            if at - from == 1 && numbers.len() == 1 {
+                (self.visit)(self.pieces[numbers.start].take().expect(ONCE));
+            } else {
+                self.run(from..at, depth + 1);
             }
         }
         open.into_iter().for_each(&mut *self.visit);
@@ -73,10 +104,9 @@ impl<'a> Walk<'_, 'a> {
     fn split(&mut self, Range { mut start, end }: Range<usize>, depth: usize) {
         while start < end {
             let count = 1 + self.shared[start + 1..end].iter().take_while(|shared| **shared > depth).count();
-            let place = &self.pieces[start].place;
-            let step =
-                place.run.get(depth).map(|step| (step.rank, Some((step.owner, step.turn, step.session))));
-            self.stack.push((step.unwrap_or((place.index, None)), start..start + count));
+            let place = &self.pieces[start].as_ref().expect(ONCE).place;
+            let level = place.run.get(depth).map_or(Level::letter(place.index), |step| Level::child(*step));
+            self.stack.push((level, start..start + count));
             start += count;
         }
     }

@@ -5,7 +5,7 @@
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::codec::{Encoded, RowWriter};
+use super::codec::Encoded;
 use super::format::Edges;
 use super::keys::Keys;
 use super::loaded::{Held, LoadedText};
@@ -340,7 +340,7 @@ impl LoadedText {
 
     /// Makes the next edit begin a new note.
     pub(super) fn close_note(&mut self) {
-        self.note.writer = RowWriter::default();
+        self.note.writer.clear();
         self.hold_note();
     }
 
