@@ -148,3 +148,23 @@ impl Features {
         found
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rejoin_core::ReplicaId;
+
+    use super::*;
+    use crate::features::EDITION;
+
+    #[test]
+    fn a_replay_continues_only_with_its_peer_and_not_with_a_lower_edition() {
+        let (peer, write, moves) =
+            (PeerId::random(), Dot::new(ReplicaId::from_u128(1), 1), Feature::from("moves"));
+        let mut features = Features::new(EDITION, false);
+        (features.declared, features.replayed) = (vec![(moves.clone(), vec![write])], vec![(peer, write)]);
+        assert_eq!(features.lacking(peer, EDITION, None), []);
+        for (peer, edition) in [(PeerId::random(), EDITION), (peer, EDITION - 1)] {
+            assert_eq!(features.lacking(peer, edition, None), std::slice::from_ref(&moves));
+        }
+    }
+}
