@@ -131,7 +131,7 @@ struct Output<'a> {
 }
 
 impl Output<'_> {
-    /// The writer for the first of some ids, and where its part of them ends. No page reaches across a kept one.
+    /// Chooses the writer for `ids.start`, and returns it with the end of its part. A new page ends before each kept page.
     #[inline]
     fn writer(&mut self, ids: &Range<Id>) -> (&mut RowWriter, Id) {
         while self.kept.first().is_some_and(|kept| kept.end <= ids.start) {

@@ -237,7 +237,7 @@ impl<'a> Facts<'a> {
     /// The letters of [`Facts::summed`] in any order. It sorts only their ids, unless some are listed twice.
     pub(super) fn live(self) -> Vec<Piece<&'a str>> {
         let letters = undeleted(self.letters, &united(self.deleted));
-        // An id has 96 bits, so its count fits behind it.
+        // An id has 96 bits, so the lowest 32 bits can hold the count of its piece.
         let mut ids: Vec<u128> =
             letters.iter().map(|piece| piece.id << 32 | wide(piece.count) as u128).collect();
         ids.sort();
