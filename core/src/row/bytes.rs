@@ -31,6 +31,12 @@ impl Bytes {
         Self::Inline { len, bytes }
     }
 
+    /// Not inlined, so that the usual comparisons can be.
+    #[inline(never)]
+    fn has_same_bytes(&self, other: &Self) -> bool {
+        **self == **other
+    }
+
     fn share(parts: &[&[u8]]) -> Self {
         match parts {
             [whole] => Self::Shared((*whole).into()),
@@ -68,13 +74,12 @@ impl PartialEq for Bytes {
     #[inline]
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
-            // The unused bytes are zero, and parts of 16 bytes compare without a call.
+            // The unused bytes are zero, and parts of 16 or 32 bytes compare without a call.
             (Self::Inline { len, bytes }, Self::Inline { len: other_len, bytes: other }) => {
-                len == other_len
-                    && [0, 16, INLINE - 16].iter().all(|at| bytes[*at..at + 16] == other[*at..at + 16])
+                len == other_len && bytes[..32] == other[..32] && bytes[INLINE - 16..] == other[INLINE - 16..]
             }
             (Self::Shared(bytes), Self::Shared(other)) if Arc::ptr_eq(bytes, other) => true,
-            _ => **self == **other,
+            _ => self.has_same_bytes(other),
         }
     }
 }

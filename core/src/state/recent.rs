@@ -49,11 +49,9 @@ impl RecentRows {
     #[inline]
     pub(crate) fn has_only(&self, position: u64, key: &RowKey) -> bool {
         // Neighbours have different keys, so the last two decide.
-        let allows = |back: usize| {
-            let item = self.keys.len().checked_sub(back).and_then(|at| self.keys.get(at));
-            item.is_none_or(|(end, changed)| *end <= position || changed == key)
-        };
-        (self.start..=self.end).contains(&position) && allows(1) && allows(2)
+        let mut changed = self.keys.iter().rev().take_while(|(end, _)| *end > position);
+        (self.start..=self.end).contains(&position)
+            && changed.next().is_none_or(|(_, last)| last == key && changed.next().is_none())
     }
 
     #[inline]
@@ -64,11 +62,16 @@ impl RecentRows {
         } else if let Some((end, _)) = self.keys.back_mut().filter(|(_, last)| last == key) {
             *end = self.end;
         } else {
-            if self.keys.len() == CAPACITY {
-                self.start = self.keys.pop_front().map_or(0, |(end, _)| end);
-            }
-            self.keys.push_back((self.end, key.clone()));
+            self.push_other(key);
         }
+    }
+
+    #[inline(never)]
+    fn push_other(&mut self, key: &RowKey) {
+        if self.keys.len() == CAPACITY {
+            self.start = self.keys.pop_front().map_or(0, |(end, _)| end);
+        }
+        self.keys.push_back((self.end, key.clone()));
     }
 
     /// Records that any row may have changed.

@@ -60,6 +60,15 @@ impl Order {
         number(self.leaf(position.rank).cells[position.at])
     }
 
+    /// A faster [`Order::insert`] of the number 0 into an empty index. Most transactions stage one row.
+    #[inline]
+    pub(super) fn insert_first(&mut self, key: &[u8]) {
+        if !self.first.prefix.is_empty() {
+            self.first.prefix = Bytes::default();
+        }
+        self.first.cells.push(head(key));
+    }
+
     /// Adds a number where [`Order::find`] reported its key as missing.
     pub(super) fn insert(&mut self, Position { rank, at }: Position, added: u32, key_of: KeyOf<'_, '_>) {
         let leaf = self.leaf_mut(rank);
@@ -95,10 +104,13 @@ impl Order {
     }
 
     /// Removes all numbers, and keeps the memory of one leaf.
+    #[inline]
     pub(super) fn clear(&mut self) {
         self.first.cells.clear();
-        self.leaves.clear();
-        self.root.cells.clear();
+        if !self.leaves.is_empty() {
+            self.leaves.clear();
+            self.root.cells.clear();
+        }
     }
 
     /// All numbers, ascending.
@@ -200,7 +212,6 @@ impl Node {
 
     fn insert(&mut self, at: usize, added: u32, key_of: KeyOf<'_, '_>) {
         let key = key_of(added);
-        // Most transactions stage one row, so a prefix is chosen only for two.
         if self.cells.is_empty() {
             self.prefix = Bytes::default();
         } else if let [only] = self.cells[..] {

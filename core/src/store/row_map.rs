@@ -68,7 +68,10 @@ impl<V> RowMap<V> {
             self.rows.reserve(3 * self.rows.len());
         }
         self.rows.push((key, value));
-        self.order.insert(missing, number, &|number| self.rows[number as usize].0.as_bytes());
+        match number {
+            0 => self.order.insert_first(self.rows[0].0.as_bytes()),
+            _ => self.order.insert(missing, number, &|number| self.rows[number as usize].0.as_bytes()),
+        }
         number
     }
 
@@ -80,6 +83,7 @@ impl<V> RowMap<V> {
     }
 
     /// Removes all rows, and keeps the memory.
+    #[inline]
     pub(crate) fn clear(&mut self) {
         self.rows.clear();
         self.order.clear();
