@@ -13,12 +13,12 @@
 //! A step is the difference of its rank, and the number of its name in this row. The next unused number is followed by the name: owner
 //! (4 bytes), turn, session (4 bytes). Ranks are relative to the previous step, and the first to the last rank or index at its depth.
 
-use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::piece::{Facts, Id, Piece, narrow, wide};
-use super::place::{DEPTH, FAR, Place, Run, Step, common, is_same};
+use super::paths::{Path, Paths};
+use super::piece::{Facts, Id, Piece, Written, narrow, wide};
+use super::place::{FAR, Place, Step, common};
 use crate::codec::number::{self, apart, difference};
 use crate::row::Payload;
 
@@ -54,15 +54,17 @@ fn split(id: Id) -> (u64, i32) {
     (u64::try_from(id >> 32).expect("an id has 96 bits"), narrow(id & 0xffff_ffff))
 }
 
+/// Room for the length of a row's letters, which is below 2^14.
+const HEAD: usize = 2;
+
 /// Writes one row. Typing and backspacing change its last operation instead of adding one.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Encoder {
-    text: String,
+    /// Empty, or [`HEAD`] bytes and the letters.
+    text: Vec<u8>,
     operations: Vec<u8>,
-    /// A buffer for the payload.
-    whole: Vec<u8>,
     cursor: Cursor,
-    run: Option<Run>,
+    run: Vec<Step>,
     /// The kind and count of the last operation, and where it begins.
     last: (u64, i32, usize),
     /// Where the operations for the last deletion begin, and the cursor's session and number there.
@@ -73,29 +75,39 @@ pub(super) struct Encoder {
 
 impl Encoder {
     pub(super) const fn len(&self) -> usize {
-        self.text.len() + self.operations.len()
+        self.text.len().saturating_sub(HEAD) + self.operations.len()
     }
 
     /// Begins another row, and keeps the buffers.
     fn clear(&mut self) {
-        let Self { mut text, mut operations, whole, .. } = core::mem::take(self);
+        let Self { mut text, mut operations, mut run, cursor: Cursor { mut names, .. }, .. } =
+            core::mem::take(self);
         text.clear();
         operations.clear();
-        (self.text, self.operations, self.whole) = (text, operations, whole);
+        run.clear();
+        names.clear();
+        (self.text, self.operations, self.run, self.cursor.names) = (text, operations, run, names);
     }
 
-    #[inline]
-    pub(super) fn letters(&mut self, piece: &Piece<&str>) {
+    pub(super) fn letters(&mut self, piece: &Written<'_>) {
         self.seek(piece.id);
-        if !self.run.as_ref().is_some_and(|run| is_same(run, &piece.place.run)) {
-            self.enter(&piece.place.run);
-        }
+        self.enter(piece.place.run);
         let shift = piece.place.index - self.cursor.number;
         if shift != self.cursor.shift {
             self.push(SHIFT, difference(signed(self.cursor.shift), signed(shift)));
             self.cursor.shift = shift;
         }
-        self.text.push_str(piece.text);
+        self.text.resize(self.text.len().max(HEAD), 0);
+        self.more_letters(piece);
+    }
+
+    #[inline]
+    fn more_letters(&mut self, piece: &Written<'_>) {
+        // One letter is the usual case, and not worth a call.
+        match piece.text.as_bytes() {
+            [byte] => self.text.push(*byte),
+            bytes => self.text.extend_from_slice(bytes),
+        }
         self.count(LETTERS, piece.count);
         self.cursor.index = piece.place.index + piece.count;
     }
@@ -118,10 +130,15 @@ impl Encoder {
 
     #[inline]
     pub(super) fn payload(&mut self) -> Payload {
-        self.whole.clear();
-        number::push_sized(&mut self.whole, self.text.as_bytes());
-        self.whole.extend_from_slice(&self.operations);
-        Payload::from_slice(&self.whole).expect("a row is short")
+        let end = self.text.len().max(HEAD);
+        self.text.resize(end, 0);
+        let [low, ..] = (end - HEAD).to_le_bytes();
+        let [high, ..] = ((end - HEAD) >> 7).to_le_bytes();
+        self.text[..HEAD].copy_from_slice(&[low | 0x80, if high == 0 { low } else { high }]);
+        self.text.extend_from_slice(&self.operations);
+        let payload = Payload::from_slice(&self.text[usize::from(high == 0)..]).expect("a row is short");
+        self.text.truncate(end);
+        payload
     }
 
     #[inline]
@@ -157,10 +174,13 @@ impl Encoder {
         }
     }
 
-    fn enter(&mut self, run: &Run) {
-        let (before, bytes) = (self.run.as_deref().unwrap_or_default(), &mut self.operations);
+    fn enter(&mut self, run: &[Step]) {
+        let (before, bytes) = (&self.run, &mut self.operations);
         let shared = common(before, run);
         let (left, entered) = ((before.len() - shared) as u64, (run.len() - shared) as u64);
+        if left + entered == 0 {
+            return;
+        }
         number::push(bytes, (left << 2 | entered.min(3)) << 2 | RUN);
         if entered >= 3 {
             number::push(bytes, entered - 3);
@@ -179,7 +199,9 @@ impl Encoder {
                 bytes.extend(name.session.to_le_bytes());
             }
         }
-        (self.run, self.cursor.shift, self.last) = (Some(run.clone()), 0, Default::default());
+        self.run.truncate(shared);
+        self.run.extend_from_slice(&run[shared..]);
+        (self.cursor.shift, self.last) = Default::default();
     }
 }
 
@@ -196,9 +218,9 @@ fn take_tag(bytes: &mut &[u8]) -> Option<u32> {
 }
 
 /// Adds the facts of a row. Returns `false`, and adds nothing, if the row is invalid.
-pub(super) fn decode<'a>(bytes: &'a [u8], facts: &mut Facts<'a>) -> bool {
+pub(super) fn decode<'a>(bytes: &'a [u8], paths: &mut Paths, facts: &mut Facts<'a>) -> bool {
     let (letters, deleted) = (facts.letters.len(), facts.deleted.len());
-    let is_valid = decode_all(bytes, facts).is_some();
+    let is_valid = decode_all(bytes, paths, facts).is_some();
     if !is_valid {
         facts.letters.truncate(letters);
         facts.deleted.truncate(deleted);
@@ -206,13 +228,11 @@ pub(super) fn decode<'a>(bytes: &'a [u8], facts: &mut Facts<'a>) -> bool {
     is_valid
 }
 
-fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
+fn decode_all<'a>(mut bytes: &'a [u8], paths: &mut Paths, facts: &mut Facts<'a>) -> Option<()> {
     let length = number::take_length(&mut bytes).ok()?;
     let (text, mut bytes) = bytes.split_at_checked(length)?;
     let mut text = core::str::from_utf8(text).ok()?;
-    let (is_ascii, mut cursor) = (text.is_ascii(), Cursor::default());
-    // For each depth of the path, the first piece in that run. Later ones share its allocation.
-    let (mut path, mut firsts) = (Vec::new(), [None; DEPTH]);
+    let (is_ascii, mut cursor, mut run) = (text.is_ascii(), Cursor::default(), Path::default());
     while !bytes.is_empty() {
         match number::take(&mut bytes).ok()? {
             SESSION => {
@@ -223,8 +243,7 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
             }
             SHIFT => cursor.shift = take_near(&mut bytes, cursor.shift, i32::MAX)?,
             operation if operation & 3 == RUN => {
-                let kept = take_path(operation >> 2, &mut bytes, &mut cursor, &mut path)?;
-                firsts[kept..path.len()].fill(None);
+                run = take_path(operation >> 2, &mut bytes, &mut cursor, paths, run)?
             }
             operation => {
                 let count = i32::try_from(operation >> 2)
@@ -233,7 +252,7 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
                 let id = cursor.id();
                 if operation & 3 == DELETED {
                     facts.deleted.push(id..id + wide(count) as Id);
-                } else if operation & 3 == LETTERS {
+                } else if operation & 3 == LETTERS && run != Path::default() {
                     let index = cursor
                         .number
                         .checked_add(cursor.shift)
@@ -245,11 +264,6 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
                         }
                     };
                     let (letters, rest) = text.split_at_checked(length)?;
-                    let first = *firsts[path.len().checked_sub(1)?].get_or_insert(facts.letters.len());
-                    let run = facts
-                        .letters
-                        .get(first)
-                        .map_or_else(|| path[..].into(), |first| first.place.run.clone());
                     facts.letters.push(Piece { id, place: Place { run, index }, count, text: letters });
                     (text, cursor.index) = (rest, index + count);
                 } else {
@@ -262,36 +276,49 @@ fn decode_all<'a>(mut bytes: &'a [u8], facts: &mut Facts<'a>) -> Option<()> {
     text.is_empty().then_some(())
 }
 
-/// Changes the path. Returns how many of its steps stay.
-fn take_path(counts: u64, bytes: &mut &[u8], cursor: &mut Cursor, path: &mut Vec<Step>) -> Option<usize> {
-    let kept = path.len().checked_sub(usize::try_from(counts >> 2).ok()?)?;
+/// Reads a change of the path, and returns the new one.
+#[inline]
+fn take_path(
+    counts: u64,
+    bytes: &mut &[u8],
+    cursor: &mut Cursor,
+    paths: &mut Paths,
+    mut path: Path,
+) -> Option<Path> {
+    let mut rank = cursor.index;
+    for _ in 0..counts >> 2 {
+        (rank, path) = paths.last(path).map(|left| (left.step.rank, left.parent))?;
+    }
     let entered = if counts & 3 == 3 { number::take(bytes).ok()?.checked_add(3)? } else { counts & 3 };
-    let mut rank = path.get(kept).map_or(cursor.index, |step| step.rank);
-    path.truncate(kept);
     for _ in 0..entered {
-        rank = take_near(bytes, rank, FAR).filter(|_| path.len() < DEPTH)?;
+        rank = take_near(bytes, rank, FAR)?;
         let name = number::take_length(bytes).ok()?;
         if name == cursor.names.len() {
             let (owner, turn, session) = (take_tag(bytes)?, take_near(bytes, 0, FAR)?, take_tag(bytes)?);
             cursor.names.push(Step { rank: 0, owner, turn, session });
         }
-        path.push(Step { rank, ..*cursor.names.get(name)? });
+        path = paths.push(path, Step { rank, ..*cursor.names.get(name)? })?;
     }
     cursor.shift = 0;
-    Some(kept)
+    Some(path)
 }
 
 /// A place alone, as a row with one letter.
 pub(super) fn encode_place(place: &Place) -> Payload {
     let mut encoder = Encoder::default();
-    encoder.letters(&Piece { id: 0, place: place.clone(), count: 1, text: "." });
+    encoder.letters(&Piece {
+        id: 0,
+        place: Place { run: &place.run, index: place.index },
+        count: 1,
+        text: ".",
+    });
     encoder.payload()
 }
 
 pub(super) fn decode_place(bytes: &[u8]) -> Option<Place> {
-    let mut facts = Facts::default();
-    decode_all(bytes, &mut facts)?;
-    facts.letters.pop().map(|piece| piece.place)
+    let (mut paths, mut facts) = Default::default();
+    decode_all(bytes, &mut paths, &mut facts)?;
+    facts.letters.last().map(|piece| piece.resolved(&mut paths.walker()).place)
 }
 
 /// The size at which a row is full.
@@ -309,15 +336,29 @@ pub(super) struct RowWriter {
 
 impl RowWriter {
     #[inline]
-    pub(super) fn letters(&mut self, piece: &Piece<&str>) {
+    pub(super) fn letters(&mut self, piece: &Written<'_>) {
         if self.open.len() + piece.text.len() <= ROW_BYTES {
             return self.open.letters(piece);
         }
-        let mut rest = piece.clone();
+        let mut rest = *piece;
         while rest.count > 0 {
             self.make_room();
             self.open.letters(&rest.take_bytes(ROW_BYTES - self.open.len()));
         }
+    }
+
+    /// A faster [`RowWriter::letters`] for letters that directly follow the last written ones, by id and by place.
+    #[inline]
+    pub(super) fn more_letters(&mut self, piece: &Written<'_>) {
+        let ((kind, count, _), open) = (self.open.last, &mut self.open);
+        if kind == LETTERS && count > 0 && open.len() + piece.text.len() <= ROW_BYTES {
+            debug_assert_eq!(
+                (open.cursor.id(), &*open.run, open.cursor.index),
+                (piece.id, piece.place.run, piece.place.index)
+            );
+            return open.more_letters(piece);
+        }
+        self.letters(piece);
     }
 
     #[inline]

@@ -8,9 +8,10 @@ use core::ops::Range;
 
 use super::codec::{Encoded, ROW_BYTES, RowWriter, decode};
 use super::loaded::{Held, LoadedText};
-use super::piece::{Facts, Id, Piece, narrow, overlapping, united};
-use super::rope::Unit;
+use super::paths::Paths;
+use super::piece::{Facts, Id, Written, joined, narrow, overlapping, united};
 use super::session::Class;
+use super::size::Unit;
 use crate::planted::TextRule;
 use crate::row::{RowKey, WriteRows};
 
@@ -68,13 +69,14 @@ impl LoadedText {
         let of = |class| {
             self.rows.iter().filter(move |(key, held)| held.is_sound && Class::of(key) == Some(class))
         };
-        let mut facts = Facts::for_bytes(self.len(Unit::Bytes).min(MOST_PAGES) + self.note.closed.1);
+        let bytes = self.len(Unit::Bytes).min(MOST_PAGES) + self.note.closed.1;
+        let (mut paths, mut facts) = (Paths::for_bytes(bytes), Facts::for_bytes(bytes));
         let (mut old, mut has_more) = (Vec::new(), false);
         let mut room = MOST_NOTES.min(most);
         for (key, held) in of(Class::Note) {
-            has_more |= !take((key, held), &mut room, &mut old, &mut facts);
+            has_more |= !take((key, held), &mut room, &mut old, &mut paths, &mut facts);
         }
-        let touched = united(facts.ids().collect());
+        let touched = united(facts.ids());
         let mut pages: Vec<(&RowKey, &Held)> = of(Class::Page).collect();
         pages.sort_by_key(|(_, held)| held.extent.start);
         let start = |number: usize| pages.get(number).map_or(Id::MAX, |(_, held)| held.extent.start);
@@ -93,16 +95,16 @@ impl LoadedText {
         for (number, page) in pages.iter().enumerate() {
             let is_near = is_due[number.saturating_sub(1)..pages.len().min(number + 2)].contains(&true);
             let is_wanted = is_due[number] || (is_near && page.1.bytes() < ROW_BYTES / 2);
-            if !(is_wanted && take(*page, &mut room, &mut old, &mut facts)) {
+            if !(is_wanted && take(*page, &mut room, &mut old, &mut paths, &mut facts)) {
                 has_more |= is_due[number];
                 kept.push(share(number));
             }
         }
-        let (mut facts, kept) = (facts.summed(), united(kept));
+        let (mut facts, kept) = (facts.summed(&paths), joined(kept));
         if !TextRule::PagesKeepDeletions.is_kept() {
             facts.deleted.clear();
         }
-        let Output { pages, notes, .. } = encode(facts, &kept);
+        let Output { pages, notes, .. } = encode(&paths, facts, &kept);
         (old, pages.finish(), notes.finish(), has_more)
     }
 }
@@ -112,6 +114,7 @@ fn take<'a>(
     (key, held): (&RowKey, &'a Held),
     room: &mut usize,
     old: &mut Vec<RowKey>,
+    paths: &mut Paths,
     facts: &mut Facts<'a>,
 ) -> bool {
     if *room == 0 {
@@ -119,7 +122,7 @@ fn take<'a>(
     }
     *room = room.saturating_sub(held.weight(key));
     old.push(key.clone());
-    held.payloads.iter().for_each(|payload| _ = decode(payload, facts));
+    held.payloads.iter().for_each(|payload| _ = decode(payload, paths, facts));
     true
 }
 
@@ -153,7 +156,7 @@ impl Output<'_> {
     }
 
     #[inline]
-    fn letters(&mut self, mut piece: Piece<&str>) {
+    fn letters(&mut self, mut piece: Written<'_>) {
         loop {
             match self.writer(&piece.ids()) {
                 (writer, end) if end == piece.ids().end => return writer.letters(&piece),
@@ -164,14 +167,14 @@ impl Output<'_> {
 }
 
 /// Writes a sum in the order of its ids.
-fn encode<'a>(facts: Facts<'_>, kept: &'a [Range<Id>]) -> Output<'a> {
+fn encode<'a>(paths: &Paths, facts: Facts<'_>, kept: &'a [Range<Id>]) -> Output<'a> {
     let mut output = Output { pages: RowWriter::default(), notes: RowWriter::default(), kept };
-    let mut deleted = facts.deleted.into_iter().peekable();
+    let (mut deleted, mut walker) = (facts.deleted.into_iter().peekable(), paths.walker());
     for piece in facts.letters {
         while let Some(ids) = deleted.next_if(|ids| ids.start <= piece.id) {
             output.deleted(ids);
         }
-        output.letters(piece);
+        output.letters(piece.with_run(walker.steps(piece.place.run)));
     }
     deleted.for_each(|ids| output.deleted(ids));
     output
@@ -183,13 +186,15 @@ mod tests {
     use alloc::vec;
 
     use super::*;
+    use crate::crdt::text::paths::Path;
+    use crate::crdt::text::piece::Piece;
     use crate::crdt::text::place::{Place, Step};
 
     /// The letters and the deleted ids of each row.
     fn stated(writer: RowWriter) -> Vec<(String, Vec<Id>)> {
         let read = |(payload, _): Encoded| {
             let mut facts = Facts::default();
-            assert!(decode(&payload, &mut facts));
+            assert!(decode(&payload, &mut Paths::default(), &mut facts));
             (
                 facts.letters.iter().map(|piece| piece.text).collect(),
                 facts.deleted.into_iter().flatten().collect(),
@@ -200,10 +205,11 @@ mod tests {
 
     #[test]
     fn facts_about_kept_pages_go_into_notes_and_no_page_reaches_across_them() {
-        let place = Place { run: [Step { rank: 0, owner: 1, turn: 1, session: 2 }].into(), index: 0 };
+        let (mut paths, step) = (Paths::default(), Step { rank: 0, owner: 1, turn: 1, session: 2 });
+        let place = Place { run: paths.push(Path::default(), step).unwrap(), index: 0 };
         let letters = vec![Piece { id: 0, place, count: 12, text: "abcdefghijkl" }];
-        let facts = Facts { letters, deleted: vec![6..10, 13..14] }.summed();
-        let Output { pages, notes, .. } = encode(facts, &[2..4, 7..9]);
+        let facts = Facts { letters, deleted: vec![6..10, 13..14] }.summed(&paths);
+        let Output { pages, notes, .. } = encode(&paths, facts, &[2..4, 7..9]);
         assert_eq!(
             stated(pages),
             [("ab".into(), vec![]), ("ef".into(), vec![6]), ("kl".into(), vec![9, 13])]

@@ -7,7 +7,7 @@ use core::iter::Peekable;
 use core::ops::Range;
 
 use super::codec::ROW_BYTES;
-use super::rope::{Size, Unit};
+use super::size::{Size, Unit};
 
 pub(super) struct Keys<I: Iterator> {
     unit: Unit,

@@ -4,11 +4,15 @@
 //! the others wait in further ropes.
 
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 
-use super::piece::{Piece, wide};
+use super::leaf::Packer;
+use super::paths::Paths;
+use super::piece::{Listed, Piece, wide};
 use super::place::Place;
-use super::rope::{Pos, Rope, Size, Unit};
+use super::rope::{Pos, Rope};
+use super::size::{Size, Unit};
 use super::walk::in_order;
 use crate::planted::TextRule;
 
@@ -78,18 +82,19 @@ impl Letters {
     /// Removes letters and adds others. Each must have been added, or not, before.
     pub(super) fn change<'a>(
         &mut self,
-        removed: Vec<Piece<&'a str>>,
-        added: Vec<Piece<&'a str>>,
+        paths: &Arc<Paths>,
+        removed: &[Listed<'a>],
+        added: &[Listed<'a>],
         mut report: Reporting<'_>,
     ) {
         if self.shown.size() == Size::default() {
-            return self.fill(added, report);
+            return self.fill(paths, added, report);
         }
         // In the order of the text, so that edits join.
         let [removed, added] = [removed, added].map(|pieces| {
-            let mut parts = Vec::with_capacity(pieces.len());
-            let twins = in_order(pieces, &mut |part| parts.push(part));
-            parts.into_iter().chain(twins)
+            let (mut parts, mut walker) = (Vec::with_capacity(pieces.len()), paths.walker());
+            let twins = in_order(paths, pieces, &mut |part| parts.push(part));
+            parts.into_iter().chain(twins).map(move |part| part.resolved(&mut walker))
         });
         let mut added = added.peekable();
         for piece in removed {
@@ -102,10 +107,11 @@ impl Letters {
     }
 
     /// Fills an empty text.
-    fn fill(&mut self, pieces: Vec<Piece<&str>>, report: Reporting<'_>) {
-        for twin in in_order(pieces, &mut |part| self.shown.push(part)) {
-            self.add(0, twin, None);
-        }
+    fn fill(&mut self, paths: &Arc<Paths>, pieces: &[Listed<'_>], report: Reporting<'_>) {
+        let (mut packer, mut walker) = (Packer::for_pieces(pieces.len()), paths.walker());
+        let twins = in_order(paths, pieces, &mut |part| packer.push(part));
+        self.shown = packer.finish(paths.clone()).into();
+        twins.iter().for_each(|twin| self.add(0, twin.resolved(&mut walker), None));
         if let Some(report) = report {
             report.add(Size::default(), "", &self.shown.slice(Pos::default(), self.shown.end()));
         }

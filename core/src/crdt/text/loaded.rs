@@ -6,6 +6,7 @@
 use alloc::collections::BTreeMap;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::{ControlFlow, Range};
@@ -13,9 +14,11 @@ use core::ops::{ControlFlow, Range};
 use super::codec::decode;
 use super::letters::{Letters, Report, TextEdit};
 use super::marks::{Marks, TextAnchor, TextSpan};
+use super::paths::Paths;
 use super::piece::{Facts, Id, outside, overlapping, unchanged, united};
-use super::rope::{Pos, Unit};
+use super::rope::Pos;
 use super::session::{Class, Session};
+use super::size::Unit;
 use super::typing::{Caret, OpenNote};
 use super::{TextView, wrong};
 use crate::planted::TextRule;
@@ -53,9 +56,9 @@ impl Held {
     }
 
     /// Describes a page or note, and adds its facts to others.
-    pub(super) fn read<'a>(payloads: &'a [Payload], facts: &mut Facts<'a>) -> Self {
+    pub(super) fn read<'a>(payloads: &'a [Payload], paths: &mut Paths, facts: &mut Facts<'a>) -> Self {
         let (letters, deleted) = (facts.letters.len(), facts.deleted.len());
-        let invalid = payloads.iter().filter(|payload| !decode(payload, facts)).count();
+        let invalid = payloads.iter().filter(|payload| !decode(payload, paths, facts)).count();
         let deleted = &facts.deleted[deleted..];
         let ids = facts.letters[letters..].iter().map(|piece| piece.ids()).chain(deleted.iter().cloned());
         Self {
@@ -305,34 +308,37 @@ impl LoadedText {
         let letters =
             changed.split_off(changed.partition_point(|(key, _)| Class::of(key) == Some(Class::Mark)));
         self.hold_marks(&changed);
-        let mut new =
-            Facts::for_bytes(letters.iter().flat_map(|row| &row.1).map(|payload| payload.len()).sum());
-        let held: Vec<Held> = letters.iter().map(|(_, payloads)| Held::read(payloads, &mut new)).collect();
+        let bytes = letters.iter().flat_map(|row| &row.1).map(|payload| payload.len()).sum();
+        let (mut paths, mut new) = (Paths::for_bytes(bytes), Facts::for_bytes(bytes));
+        let held: Vec<Held> =
+            letters.iter().map(|(_, payloads)| Held::read(payloads, &mut paths, &mut new)).collect();
         self.session.take_if(|session| {
             (session.is_overtaken(&changed, [].into_iter()) || session.is_overtaken(&letters, new.ids()))
                 && TextRule::OvertakenSessionsEnd.is_kept()
         });
         let gone: Vec<Held> = letters.iter().filter_map(|(key, _)| self.rows.remove(key)).collect();
         if gone.is_empty() && self.rows.values().all(|held| held.extent.is_empty()) {
-            self.letters.change(Vec::new(), new.live(), report);
+            let live = new.live(&paths);
+            paths.shrink_to_fit();
+            self.letters.change(&Arc::new(paths), &[], &live, report);
         } else {
-            let mut old = facts_of(gone.iter());
-            let ids = united(old.ids().chain(new.ids()).collect());
+            let mut old = facts_of(gone.iter(), &mut paths);
+            let ids = united(old.ids().chain(new.ids()));
             let others = self.rows.values().filter(|held| !overlapping(&ids, &held.extent).is_empty());
-            let others = facts_of(others).inside(&ids);
+            let (others, paths) = (facts_of(others, &mut paths).inside(&ids), Arc::new(paths));
             for facts in [&mut old, &mut new] {
                 facts.letters.extend_from_slice(&others.letters);
                 facts.deleted.extend_from_slice(&others.deleted);
             }
-            let [old, new] = [old, new].map(|facts| facts.summed().letters);
-            let same = unchanged(&old, &new);
+            let [old, new] = [old, new].map(|facts| facts.summed(&paths).letters);
+            let same = unchanged(&paths, &old, &new);
             let (mut removed, added) = (outside(old, &same), outside(new, &same));
             // Rows that contradict each other can give an id another letter. The earlier one must leave first.
-            let ids = united(added.iter().map(|piece| piece.ids()).collect());
+            let ids = united(added.iter().map(|piece| piece.ids()));
             if removed.iter().any(|piece| !overlapping(&ids, &piece.ids()).is_empty()) {
-                self.letters.change(core::mem::take(&mut removed), Vec::new(), report.as_deref_mut());
+                self.letters.change(&paths, &core::mem::take(&mut removed), &[], report.as_deref_mut());
             }
-            self.letters.change(removed, added, report);
+            self.letters.change(&paths, &removed, &added, report);
         }
         for ((key, _), held) in letters.iter().zip(held).filter(|(_, held)| !held.payloads.is_empty()) {
             self.rows.insert(key.clone(), held);
@@ -357,8 +363,8 @@ impl LoadedText {
     }
 }
 
-fn facts_of<'a>(rows: impl Iterator<Item = &'a Held>) -> Facts<'a> {
+fn facts_of<'a>(rows: impl Iterator<Item = &'a Held>, paths: &mut Paths) -> Facts<'a> {
     let mut facts = Facts::default();
-    rows.flat_map(|held| &held.payloads).for_each(|payload| _ = decode(payload, &mut facts));
+    rows.flat_map(|held| &held.payloads).for_each(|payload| _ = decode(payload, paths, &mut facts));
     facts
 }

@@ -17,7 +17,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::codec::{decode_place, encode_place};
 use super::place::{At, Gap, Place};
-use super::rope::{Pos, Rope, Unit};
+use super::rope::{Pos, Rope};
+use super::size::Unit;
 use super::wrong;
 use crate::codec;
 use crate::row::{DataError, Payload, RowKey};

@@ -17,8 +17,8 @@
 //! | file | job |
 //! |---|---|
 //! | `place` | the order of letters, and new places that keep concurrent typing apart |
-//! | `piece`, `codec` | the facts in a row, their sum, and their bytes |
-//! | `rope`, `letters`, `walk` | the letters in memory, in their order; letters that share a place show once |
+//! | `piece`, `paths`, `codec` | the facts in a row, their sum, and their bytes |
+//! | `rope`, `leaf`, `size`, `letters`, `walk` | the letters in memory, in their order; letters that share a place show once |
 //! | `marks` | anchors and marks |
 //! | `keys` | consecutive keys as one edit |
 //! | `loaded`, `write`, `set`, `compact`, `format`, `undo` | a [`LoadedText`]: it follows the rows, and writes them |
@@ -37,14 +37,17 @@ mod compact;
 mod diff;
 mod format;
 mod keys;
+mod leaf;
 mod letters;
 mod loaded;
 mod marks;
+mod paths;
 mod piece;
 mod place;
 mod rope;
 mod session;
 mod set;
+mod size;
 mod typing;
 mod undo;
 mod walk;
@@ -60,8 +63,8 @@ pub use format::{BLOCK, EMBED, OBJECT};
 pub use letters::TextEdit;
 pub use loaded::{LoadedText, TextChanges};
 pub use marks::{Grow, TextAnchor, TextSpan};
-pub use rope::Unit;
 pub use set::Plan;
+pub use size::Unit;
 pub(crate) use undo::take_back;
 
 view!(

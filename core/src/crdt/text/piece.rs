@@ -4,21 +4,28 @@ use alloc::string::String;
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::place::{At, Place, is_same};
+use super::paths::{Path, Paths, Walker};
+use super::place::{At, Place, Run, Step, is_same};
 use crate::planted::TextRule;
 
 /// Identifies a letter: its session, then its number in the lowest 32 bits.
 pub(super) type Id = u128;
 
 /// Letters with consecutive ids and indexes.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Piece<T> {
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Piece<T, R = Run> {
     pub(super) id: Id,
-    pub(super) place: Place,
+    pub(super) place: Place<R>,
     /// The number of letters.
     pub(super) count: i32,
     pub(super) text: T,
 }
+
+/// A piece as a row lists it.
+pub(super) type Listed<'a> = Piece<&'a str, Path>;
+
+/// A piece as a row is written from it.
+pub(super) type Written<'a> = Piece<&'a str, &'a [Step]>;
 
 /// A count of letters as a length.
 #[inline]
@@ -46,7 +53,7 @@ pub(super) fn boundary(text: &str, byte: usize) -> usize {
     (0..=byte).rfind(|byte| text.is_char_boundary(*byte)).unwrap_or(0)
 }
 
-impl<T> Piece<T> {
+impl<T, R> Piece<T, R> {
     pub(super) const fn ids(&self) -> Range<Id> {
         self.id..self.id + self.count.unsigned_abs() as Id
     }
@@ -58,7 +65,36 @@ impl Piece<String> {
     }
 }
 
-impl<'a> Piece<&'a str> {
+impl Piece<&str> {
+    pub(super) fn written(&self) -> Written<'_> {
+        self.with_run(&self.place.run)
+    }
+}
+
+impl<'a> Listed<'a> {
+    /// The same letters with their whole path.
+    pub(super) fn resolved(&self, walker: &mut Walker<'_>) -> Piece<&'a str> {
+        self.with_run(walker.run(self.place.run))
+    }
+
+    /// Whether both are the same letters with the same ids at the same places.
+    fn is_equal(&self, other: &Self, paths: &Paths) -> bool {
+        self.with_run(()) == other.with_run(()) && paths.is_same(self.place.run, other.place.run)
+    }
+}
+
+impl<'a, R: Clone> Piece<&'a str, R> {
+    /// The same letters, with another form of their run.
+    #[inline]
+    pub(super) const fn with_run<S>(&self, run: S) -> Piece<&'a str, S> {
+        Piece {
+            id: self.id,
+            place: Place { run, index: self.place.index },
+            count: self.count,
+            text: self.text,
+        }
+    }
+
     /// Removes the first `count` letters, and returns them.
     #[inline]
     pub(super) fn take(&mut self, count: i32) -> Self {
@@ -99,7 +135,7 @@ impl<'a> Piece<&'a str> {
         all
     }
 
-    fn part(&self, ids: &Range<Id>) -> Piece<&'a str> {
+    fn part(&self, ids: &Range<Id>) -> Self {
         let (skip, count) = (narrow(ids.start - self.id), narrow(ids.end - ids.start));
         let rest = &self.text[byte_of(self.text, wide(self.count), wide(skip))..];
         let text = &rest[..byte_of(rest, wide(self.count - skip), wide(count))];
@@ -112,16 +148,31 @@ impl<'a> Piece<&'a str> {
     }
 }
 
-/// What some rows state.
+/// What some rows state. Their runs are in a [`Paths`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Facts<'a> {
-    pub(super) letters: Vec<Piece<&'a str>>,
+    pub(super) letters: Vec<Listed<'a>>,
     pub(super) deleted: Vec<Range<Id>>,
 }
 
-/// Sorts ranges, and joins those that touch.
-pub(super) fn united(mut ranges: Vec<Range<Id>>) -> Vec<Range<Id>> {
-    ranges.sort_by_key(|range| range.start);
+/// Sorts ids, each with a number below 2^32. An id has 96 bits, so a pair is one integer.
+fn sorted_pairs(pairs: impl Iterator<Item = (Id, u128)>) -> impl Iterator<Item = (Id, u128)> {
+    let mut packed: Vec<u128> = pairs.map(|(id, number)| id << 32 | number).collect();
+    packed.sort();
+    packed.into_iter().map(|pair| (pair >> 32, pair & 0xffff_ffff))
+}
+
+/// Sorts the ids of pieces or deletions, and joins those that touch.
+pub(super) fn united(ranges: impl Iterator<Item = Range<Id>>) -> Vec<Range<Id>> {
+    joined(
+        sorted_pairs(ranges.map(|ids| (ids.start, ids.end - ids.start)))
+            .map(|(id, count)| id..id + count)
+            .collect(),
+    )
+}
+
+/// Joins sorted ranges that touch.
+pub(super) fn joined(mut ranges: Vec<Range<Id>>) -> Vec<Range<Id>> {
     ranges.dedup_by(|next, range| {
         let touches = next.start <= range.end;
         if touches {
@@ -144,7 +195,7 @@ fn within(ids: Range<Id>, ranges: &[Range<Id>]) -> impl Iterator<Item = Range<Id
 }
 
 /// The letters whose ids lie outside of the [united] ranges. Their order may change.
-pub(super) fn outside<'a>(mut letters: Vec<Piece<&'a str>>, ranges: &[Range<Id>]) -> Vec<Piece<&'a str>> {
+pub(super) fn outside<'a>(mut letters: Vec<Listed<'a>>, ranges: &[Range<Id>]) -> Vec<Listed<'a>> {
     let (mut parts, mut next) = (Vec::new(), 0);
     letters.retain_mut(|piece| {
         // The first range that ends after the piece begins. Within a page it is near the previous one.
@@ -173,34 +224,31 @@ pub(super) fn outside<'a>(mut letters: Vec<Piece<&'a str>>, ranges: &[Range<Id>]
 }
 
 /// The ids that are the same letters at the same places in two [sums](Facts::summed).
-pub(super) fn unchanged(before: &[Piece<&str>], after: &[Piece<&str>]) -> Vec<Range<Id>> {
+pub(super) fn unchanged<'a>(paths: &Paths, before: &[Listed<'a>], after: &[Listed<'a>]) -> Vec<Range<Id>> {
     let (mut same, mut before, mut after) = (Vec::new(), before, after);
     while let ([one, ..], [other, ..]) = (before, after) {
         let both = one.id.max(other.id)..one.ids().end.min(other.ids().end);
-        if !both.is_empty() && one.part(&both) == other.part(&both) {
+        if !both.is_empty() && one.part(&both).is_equal(&other.part(&both), paths) {
             same.push(both);
         }
         if one.ids().end <= other.ids().end { before = &before[1..] } else { after = &after[1..] }
     }
-    united(same)
+    joined(same)
 }
 
 /// Lists each id of sorted pieces once. If rows disagree about a letter, the lowest place and letter win, so compaction changes nothing.
-fn once(pieces: Vec<Piece<&str>>) -> Vec<Piece<&str>> {
-    let mut all: Vec<Piece<&str>> = Vec::with_capacity(pieces.len());
+fn once<'a>(paths: &Paths, pieces: Vec<Listed<'a>>) -> Vec<Listed<'a>> {
+    let (mut all, mut walker) = (Vec::<Listed<'a>>::with_capacity(pieces.len()), paths.walker());
     for mut new in pieces {
         let first = all.partition_point(|piece| piece.ids().end <= new.id);
         for mut old in all.split_off(first) {
             all.push(old.take(narrow(new.id.saturating_sub(old.id)).min(old.count)));
             let both = old.count.min(new.count);
             let [mut one, mut other] = [old.take(both), new.take(both)];
-            while one.count > 0 && one != other {
+            while one.count > 0 && !one.is_equal(&other, paths) {
                 let letters = [one.take(1), other.take(1)];
-                all.extend(
-                    letters
-                        .into_iter()
-                        .min_by(|one, other| (one.place.at(), one.text).cmp(&(other.place.at(), other.text))),
-                );
+                let [own, others] = letters.map(|letter| letter.resolved(&mut walker));
+                all.push(letters[usize::from((others.place.at(), others.text) < (own.place.at(), own.text))]);
             }
             all.extend([one, old]);
         }
@@ -211,14 +259,22 @@ fn once(pieces: Vec<Piece<&str>>) -> Vec<Piece<&str>> {
 }
 
 /// The letters that are not deleted. `deleted` is [united].
-fn undeleted<'a>(letters: Vec<Piece<&'a str>>, deleted: &[Range<Id>]) -> Vec<Piece<&'a str>> {
+fn undeleted<'a>(letters: Vec<Listed<'a>>, deleted: &[Range<Id>]) -> Vec<Listed<'a>> {
     if TextRule::DeletionsWin.is_kept() { outside(letters, deleted) } else { letters }
 }
 
+fn by_id<'l, 'a>(letters: &'l [Listed<'a>]) -> impl Iterator<Item = &'l Listed<'a>> {
+    sorted_pairs(letters.iter().map(|piece| piece.id).zip(0..)).map(|(_, at)| &letters[wide(narrow(at))])
+}
+
+fn is_before(one: &Listed<'_>, next: &Listed<'_>) -> bool {
+    one.ids().end <= next.id
+}
+
 /// Sorts letters by id, and lists each id once.
-fn sorted(mut letters: Vec<Piece<&str>>) -> Vec<Piece<&str>> {
-    letters.sort_by_key(|piece| piece.id);
-    if letters.is_sorted_by(|one, next| one.ids().end <= next.id) { letters } else { once(letters) }
+fn sorted<'a>(paths: &Paths, letters: &[Listed<'a>]) -> Vec<Listed<'a>> {
+    let letters: Vec<Listed<'a>> = by_id(letters).copied().collect();
+    if letters.is_sorted_by(is_before) { letters } else { once(paths, letters) }
 }
 
 impl<'a> Facts<'a> {
@@ -229,20 +285,16 @@ impl<'a> Facts<'a> {
     }
 
     /// The live letters and the deleted ids, each once and sorted by id.
-    pub(super) fn summed(self) -> Self {
-        let deleted = united(self.deleted);
-        Self { letters: sorted(undeleted(self.letters, &deleted)), deleted }
+    pub(super) fn summed(self, paths: &Paths) -> Self {
+        let deleted = united(self.deleted.into_iter());
+        Self { letters: sorted(paths, &undeleted(self.letters, &deleted)), deleted }
     }
 
     /// The letters of [`Facts::summed`] in any order. It sorts only their ids, unless some are listed twice.
-    pub(super) fn live(self) -> Vec<Piece<&'a str>> {
-        let letters = undeleted(self.letters, &united(self.deleted));
-        // An id has 96 bits, so the lowest 32 bits can hold the count of its piece.
-        let mut ids: Vec<u128> =
-            letters.iter().map(|piece| piece.id << 32 | wide(piece.count) as u128).collect();
-        ids.sort();
-        let is_once = ids.is_sorted_by(|one, next| (one >> 32) + (one & 0xffff_ffff) <= next >> 32);
-        if is_once { letters } else { sorted(letters) }
+    pub(super) fn live(self, paths: &Paths) -> Vec<Listed<'a>> {
+        let letters = undeleted(self.letters, &united(self.deleted.into_iter()));
+        let is_once = by_id(&letters).is_sorted_by(|one, next| is_before(one, next));
+        if is_once { letters } else { sorted(paths, &letters) }
     }
 
     /// The facts about the ids inside of the [united] ranges.
@@ -280,8 +332,8 @@ mod tests {
         Id::from(start % 32)..Id::from(start % 32 + 1 + count % 7)
     }
 
-    fn letters(pieces: &[Piece<&str>]) -> Vec<(Id, i32, char)> {
-        let of = |piece: &Piece<&str>| {
+    fn letters(pieces: &[Listed<'_>]) -> Vec<(Id, i32, char)> {
+        let of = |piece: &Listed<'_>| {
             assert_eq!((piece.count > 0, wide(piece.count)), (true, piece.text.chars().count()));
             let numbered = piece.ids().zip(piece.place.index..).zip(piece.text.chars());
             numbered.map(|((id, index), letter)| (id, index, letter)).collect::<Vec<_>>()
@@ -292,7 +344,7 @@ mod tests {
     properties! {
         fn a_letter_is_live_once_if_it_is_listed_and_not_deleted(listed: Vec<(u8, u8)>, deleted: Vec<(u8, u8)>) -> bool {
             let (listed, deleted) = (&listed[..listed.len() % 6], &deleted[..deleted.len() % 8]);
-            let place = Place { run: [].into(), index: 5 };
+            let (place, paths) = (Place { run: Path::default(), index: 5 }, Paths::default());
             let all = Piece { id: 0, place, count: narrow(LETTERS.chars().count()), text: LETTERS };
             let facts = Facts {
                 letters: listed.iter().map(|range| all.part(&ids(range))).collect(),
@@ -300,9 +352,9 @@ mod tests {
             };
             let mut expected: BTreeSet<_> = letters(&facts.letters).into_iter().collect();
             expected.retain(|(id, ..)| !facts.deleted.iter().any(|ids| ids.contains(id)));
-            let mut live = letters(&facts.clone().live());
+            let mut live = letters(&facts.clone().live(&paths));
             live.sort_unstable();
-            live.iter().eq(&expected) && letters(&facts.summed().letters) == live
+            live.iter().eq(&expected) && letters(&facts.summed(&paths).letters) == live
         }
     }
 }

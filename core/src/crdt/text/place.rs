@@ -9,6 +9,7 @@
 //!
 //! A new group goes to the highest level that has room. So paths do not grow when people append in turns.
 
+use alloc::borrow::Cow;
 use alloc::sync::Arc;
 use core::cmp::Ordering;
 
@@ -22,7 +23,7 @@ pub(super) const FAR: i32 = 1 << 30;
 const NESTED: usize = 16;
 
 /// One level of a path. Sibling runs sort as their steps do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Step {
     pub(super) rank: i32,
     /// A hash of the device's replica id.
@@ -35,9 +36,9 @@ pub(super) struct Step {
 
 pub(super) type Run = Arc<[Step]>;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Place {
-    pub(super) run: Run,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Place<R = Run> {
+    pub(super) run: R,
     pub(super) index: i32,
 }
 
@@ -168,7 +169,7 @@ impl Gap<'_> {
     /// Begins a group. `None` if its path would be too long.
     fn group(self, name: Step) -> Option<Run> {
         let [low, high] = [self.low, self.high].map(|bound| bound.map_or(&[][..], |at| &at.run[..]));
-        let mut path = low[..common(low, high)].to_vec();
+        let mut path = Cow::Borrowed(&low[..common(low, high)]);
         while path.len() < DEPTH {
             // Each bound within the run at `path`: its rank there, and its step unless it is a letter of that run.
             let [low, high] = [self.low, self.high].map(|bound| {
@@ -191,7 +192,7 @@ impl Gap<'_> {
             if let Some(rank) = ranks.into_iter().find(fits) {
                 return Some(joined(&path, &[Step { rank, ..name }]));
             }
-            path.push(match (low.and_then(|low| low.1), high.and_then(|high| high.1)) {
+            path.to_mut().push(match (low.and_then(|low| low.1), high.and_then(|high| high.1)) {
                 (Some(low), Some(high)) if low.joins(high) && high.turn < FAR => {
                     Step { session: low.session | 1, ..low }
                 }

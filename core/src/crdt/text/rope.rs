@@ -5,106 +5,14 @@
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::cell::Cell;
-use core::ops::{Add, Index, Sub};
 
-use super::piece::{Id, Piece, boundary, byte_of, continues, narrow, wide};
-use super::place::{At, Place, Run, is_same};
+use super::leaf::{LEAF_BYTES, LEAF_SPANS, Leaf, Span};
+use super::piece::{Id, Piece, boundary, byte_of, narrow, wide};
+use super::place::{At, Run, is_same};
+use super::size::{Size, Unit};
 
-const LEAF_SPANS: usize = 32;
-const LEAF_BYTES: usize = 1024;
-
-/// What a position in a text counts.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub enum Unit {
-    /// Unicode scalar values, as Rust's `char` and Python's strings.
-    #[default]
-    Chars,
-    /// UTF-16 code units, as JavaScript, Java and C#. An emoji takes at least two.
-    Utf16,
-    /// Bytes of UTF-8, as Rust's `str`.
-    Bytes,
-}
-
-impl Unit {
-    /// The length of a letter.
-    #[inline]
-    pub(super) const fn width(self, letter: char) -> usize {
-        match self {
-            Self::Chars => 1,
-            Self::Utf16 => letter.len_utf16(),
-            Self::Bytes => letter.len_utf8(),
-        }
-    }
-}
-
-/// A length in each [`Unit`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Size([usize; 3]);
-
-impl Size {
-    #[inline]
-    pub(super) fn of(text: &str) -> Self {
-        if text.len() == 1 || text.is_ascii() {
-            return Self([text.len(); 3]);
-        }
-        let chars = text.chars().count();
-        Self([chars, chars + text.bytes().filter(|byte| *byte >= 0xf0).count(), text.len()])
-    }
-}
-
-impl Index<Unit> for Size {
-    type Output = usize;
-
-    #[inline]
-    fn index(&self, unit: Unit) -> &usize {
-        &self.0[unit as usize]
-    }
-}
-
-impl Add for Size {
-    type Output = Self;
-
-    #[inline]
-    fn add(self, Self(other): Self) -> Self {
-        Self([self.0[0] + other[0], self.0[1] + other[1], self.0[2] + other[2]])
-    }
-}
-
-impl Sub for Size {
-    type Output = Self;
-
-    #[inline]
-    fn sub(self, Self(other): Self) -> Self {
-        Self([self.0[0] - other[0], self.0[1] - other[1], self.0[2] - other[2]])
-    }
-}
-
-/// A [`Piece`] whose letters are in its leaf.
-#[derive(Clone, Debug)]
-struct Span {
-    id: Id,
-    run: Run,
-    index: i32,
-    count: i32,
-    bytes: usize,
-}
-
-impl Span {
-    fn of(Piece { id, place: Place { run, index }, count, text }: Piece<&str>) -> Self {
-        Self { id, run, index, count, bytes: text.len() }
-    }
-
-    const fn at(&self, skip: i32) -> At<'_> {
-        At { run: &self.run, index: self.index + skip }
-    }
-}
-
-#[derive(Clone, Debug, Default)]
-struct Leaf {
-    spans: Vec<Span>,
-    text: String,
-    size: Size,
-}
+/// Most bytes that a leaf takes at once.
+pub(super) const SHORT: usize = LEAF_BYTES / 2;
 
 /// Points at a letter, or at the end of the text. It is valid until the next change.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -128,8 +36,18 @@ pub(super) struct Rope {
 
 impl Default for Rope {
     fn default() -> Self {
-        Self { leaves: alloc::vec![Leaf::default()], size: Size::default(), near: Cell::default() }
+        alloc::vec![Leaf::default()].into()
     }
+}
+
+impl From<Vec<Leaf>> for Rope {
+    fn from(leaves: Vec<Leaf>) -> Self {
+        Self { size: sum(&leaves), leaves, near: Cell::default() }
+    }
+}
+
+fn sum(leaves: &[Leaf]) -> Size {
+    leaves.iter().fold(Size::default(), |sum, leaf| sum + leaf.size)
 }
 
 /// Reads.
@@ -287,7 +205,6 @@ impl Rope {
         if number == leaf {
             return before;
         }
-        let sum = |leaves: &[Leaf]| leaves.iter().fold(Size::default(), |sum, leaf| sum + leaf.size);
         let before = match leaf < number {
             true => before - sum(&self.leaves[leaf..number]),
             false => before + sum(&self.leaves[number..leaf]),
@@ -304,7 +221,7 @@ impl Rope {
     /// If they only lengthen a span, it returns where to insert after them.
     #[inline]
     pub(super) fn insert(&mut self, mut pos: Pos, piece: &Piece<&str>) -> Option<Pos> {
-        if piece.text.len() > LEAF_BYTES / 2 {
+        if piece.text.len() > SHORT {
             self.insert_long(piece.clone());
             return None;
         }
@@ -312,58 +229,37 @@ impl Rope {
             let leaf = &self.leaves[pos.leaf - 1];
             pos = Pos { leaf: pos.leaf - 1, span: leaf.spans.len(), skip: (0, 0), byte: leaf.text.len() };
         }
+        let leaf = &mut self.leaves[pos.leaf];
+        pos = Pos { span: leaf.cut(pos.span, pos.skip), skip: (0, 0), ..pos };
+        let is_continued = leaf.is_continued(pos.span, piece);
+        if !is_continued {
+            leaf.spans.insert(pos.span, Span::of(Piece { count: 0, text: "", ..piece.clone() }));
+            pos.span += 1;
+        }
+        (self.lengthen(&mut pos, piece.count, piece.text) && is_continued).then_some(pos)
+    }
+
+    /// Adds at most [`SHORT`] bytes to the span that ends at `pos`, and moves `pos` after them. Returns whether it is still valid.
+    #[inline]
+    pub(super) fn lengthen(&mut self, pos: &mut Pos, count: i32, text: &str) -> bool {
         self.reach(pos.leaf);
-        let (leaf, size) = (&mut self.leaves[pos.leaf], Size::of(piece.text));
-        let next = leaf.cut(pos.span, pos.skip);
-        leaf.text.insert_str(pos.byte, piece.text);
-        let is_lengthened = leaf.lengthen(next, piece);
-        if !is_lengthened {
-            leaf.spans.insert(next, Span::of(piece.clone()));
-        }
-        (leaf.size, self.size) = (leaf.size + size, self.size + size);
-        if leaf.is_too_large() {
+        let (leaf, size) = (&mut self.leaves[pos.leaf], Size::of(text));
+        let span = &mut leaf.spans[pos.span - 1];
+        (span.count, span.bytes) = (span.count + count, span.bytes + text.len());
+        leaf.text.insert_str(pos.byte, text);
+        (leaf.size, self.size, pos.byte) = (leaf.size + size, self.size + size, pos.byte + text.len());
+        let is_too_large = leaf.is_too_large();
+        if is_too_large {
             self.split(pos.leaf);
-            return None;
         }
-        is_lengthened.then_some(Pos {
-            leaf: pos.leaf,
-            span: next,
-            skip: (0, 0),
-            byte: pos.byte + piece.text.len(),
-        })
+        !is_too_large
     }
 
     fn insert_long(&mut self, mut rest: Piece<&str>) {
         while rest.count > 0 {
-            let part = rest.take_bytes(LEAF_BYTES / 2);
+            let part = rest.take_bytes(SHORT);
             self.insert(self.find(part.place.at()), &part);
         }
-    }
-
-    /// Appends letters, and leaves room in each leaf for later edits.
-    pub(super) fn push(&mut self, mut rest: Piece<&str>) {
-        while rest.text.len() > LEAF_BYTES / 2 {
-            self.push_short(rest.take_bytes(LEAF_BYTES / 2));
-        }
-        if rest.count > 0 {
-            self.push_short(rest);
-        }
-    }
-
-    fn push_short(&mut self, piece: Piece<&str>) {
-        let is_full =
-            |leaf: &Leaf| leaf.spans.len() >= LEAF_SPANS * 3 / 4 || leaf.text.len() >= LEAF_BYTES / 2;
-        if self.leaves.last().is_none_or(is_full) {
-            let (spans, text) =
-                (Vec::with_capacity(LEAF_SPANS * 3 / 4), String::with_capacity(LEAF_BYTES / 2));
-            self.leaves.push(Leaf { spans, text, size: Size::default() });
-        }
-        let (leaf, size) = (self.leaves.last_mut().expect("a leaf"), Size::of(piece.text));
-        leaf.text.push_str(piece.text);
-        if !leaf.lengthen(leaf.spans.len(), &piece) {
-            leaf.spans.push(Span::of(piece));
-        }
-        (leaf.size, self.size) = (leaf.size + size, self.size + size);
     }
 
     /// Removes at most the [rest](Self::rest) of a span.
@@ -411,45 +307,6 @@ impl Rope {
         let size = Size::of(&text);
         leaf.size = leaf.size - size;
         leaf.text.shrink_to(LEAF_BYTES / 2);
-        self.leaves.insert(number + 1, Leaf { spans, text, size });
-    }
-}
-
-impl Span {
-    #[inline]
-    const fn drop_first(&mut self, (count, bytes): (i32, usize)) {
-        self.id += wide(count) as Id;
-        (self.index, self.count, self.bytes) = (self.index + count, self.count - count, self.bytes - bytes);
-    }
-}
-
-impl Leaf {
-    #[inline]
-    const fn is_too_large(&self) -> bool {
-        self.text.len() > LEAF_BYTES || self.spans.len() >= LEAF_SPANS - 1
-    }
-
-    /// Makes a span begin after the letters and bytes of `skip`, and returns its number.
-    #[inline]
-    fn cut(&mut self, index: usize, skip: (i32, usize)) -> usize {
-        if skip.0 == 0 {
-            return index;
-        }
-        let mut tail = self.spans[index].clone();
-        tail.drop_first(skip);
-        (self.spans[index].count, self.spans[index].bytes) = skip;
-        self.spans.insert(index + 1, tail);
-        index + 1
-    }
-
-    /// Adds letters to the span before `index`, if they continue it. Returns whether they do.
-    #[inline]
-    fn lengthen(&mut self, index: usize, piece: &Piece<&str>) -> bool {
-        let is_continued = |span: &&mut Span| {
-            continues(span.id + wide(span.count) as Id, span.at(span.count), piece.id, &piece.place)
-        };
-        let Some(span) = self.spans[..index].last_mut().filter(is_continued) else { return false };
-        (span.count, span.bytes) = (span.count + piece.count, span.bytes + piece.text.len());
-        true
+        self.leaves.insert(number + 1, Leaf { spans: spans.into(), text, size });
     }
 }

@@ -2,7 +2,8 @@
 
 use super::codec::RowWriter;
 use super::place::Place;
-use super::rope::{Pos, Unit};
+use super::rope::Pos;
+use super::size::Unit;
 use super::undo::UndoNotes;
 use crate::clock::Timestamp;
 use crate::row::{Payload, RowKey};

@@ -7,7 +7,8 @@ use alloc::vec::Vec;
 
 use super::TextView;
 use super::codec::{RowWriter, decode};
-use super::piece::{Facts, Piece};
+use super::paths::Paths;
+use super::piece::{Facts, Written};
 use crate::row::{DataError, Did, Object, Undone, WriteRows};
 
 /// The letters of an edit in order, and whether each part was inserted.
@@ -15,7 +16,7 @@ use crate::row::{DataError, Did, Object, Undone, WriteRows};
 pub(super) struct UndoNotes(Vec<(bool, RowWriter)>);
 
 impl UndoNotes {
-    pub(super) fn add(&mut self, is_inserted: bool, piece: &Piece<&str>) {
+    pub(super) fn add(&mut self, is_inserted: bool, piece: &Written<'_>) {
         if self.0.last().is_none_or(|last| last.0 != is_inserted) {
             self.0.push((is_inserted, RowWriter::default()));
         }
@@ -43,9 +44,10 @@ pub(crate) fn take_back<W: WriteRows>(
         let is_changed = view.load(rows)?.writing(rows, |text, _| {
             let mut is_changed = false;
             for did in own.iter().rev() {
-                let mut facts = Facts::default();
-                did.before.iter().for_each(|was| _ = decode(&was.payload, &mut facts));
-                for piece in facts.letters {
+                let (mut paths, mut facts) = (Paths::default(), Facts::default());
+                did.before.iter().for_each(|was| _ = decode(&was.payload, &mut paths, &mut facts));
+                let mut walker = paths.walker();
+                for piece in facts.letters.iter().map(|piece| piece.resolved(&mut walker)) {
                     is_changed |= match did.key.element() {
                         [1] => text.delete_at(&piece.place, piece.count),
                         _ => text.insert_at(piece),

@@ -1,13 +1,13 @@
 //! Puts pieces into the order of their places, by a walk over the tree of their runs.
 //!
-//! Paths are long, and pieces with consecutive ids share most of theirs. So a comparison sort would read the same steps again and again.
-//! The walk compares each path once, with the previous one, and moves neighbours down the tree together.
+//! Paths are long, so a comparison sort would read the same steps again and again. The walk sorts only the contents of each run.
 
 use alloc::vec::Vec;
 use core::ops::Range;
 
-use super::piece::Piece;
-use super::place::{Step, common};
+use super::paths::{Path, Paths};
+use super::piece::Listed;
+use super::place::Step;
 
 /// A path at one depth: its step, or the index of the letter where the path ends. Places sort as their levels do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -30,52 +30,65 @@ impl Level {
     const fn rank(self) -> i32 {
         ((self.0 >> 96) as u32 ^ SIGN).cast_signed()
     }
-
-    const fn is_letter(self) -> bool {
-        self.0 << 32 == 0
-    }
 }
+
+/// The number of a run, or of a piece after all runs. The root is in no run, so its number ends a list.
+type Item = u32;
 
 struct Walk<'w, 'a> {
-    /// Each piece until it is visited.
-    pieces: Vec<Option<Piece<&'a str>>>,
-    /// How many steps each piece shares with the previous one.
-    shared: Vec<usize>,
-    /// For each run on the way down, what it contains: its own pieces, and ranges of pieces in one child.
-    stack: Vec<(Level, Range<usize>)>,
-    twins: Vec<Piece<&'a str>>,
-    visit: &'w mut dyn FnMut(Piece<&'a str>),
+    paths: &'w Paths,
+    pieces: &'w [Listed<'a>],
+    /// The contents of each run as a linked list: its first item, and the item after each.
+    first: Vec<Item>,
+    next: Vec<Item>,
+    /// For each run on the way down, its sorted contents.
+    stack: Vec<(Level, Item)>,
+    twins: Vec<Listed<'a>>,
+    visit: &'w mut dyn FnMut(Listed<'a>),
 }
 
-const ONCE: &str = "the walk reaches each piece once";
-
 /// Visits the letters in order, in parts that no other piece interrupts. Returns the pieces that share a place with a visited one.
+///
+/// The visited parts of one run have the same [`Path`].
 pub(super) fn in_order<'a>(
-    pieces: Vec<Piece<&'a str>>,
-    visit: &mut dyn FnMut(Piece<&'a str>),
-) -> Vec<Piece<&'a str>> {
-    let shared = pieces.windows(2).map(|pair| common(&pair[0].place.run, &pair[1].place.run));
-    let (shared, stack) =
-        ([0].into_iter().chain(shared).collect(), alloc::vec![(Level::letter(0), 0..pieces.len())]);
-    let pieces = pieces.into_iter().map(Some).collect();
-    let mut walk = Walk { pieces, shared, stack, twins: Vec::new(), visit };
-    walk.run(0..1, 0);
+    paths: &Paths,
+    pieces: &[Listed<'a>],
+    visit: &mut dyn FnMut(Listed<'a>),
+) -> Vec<Listed<'a>> {
+    let (runs, items) = (paths.len(), paths.len() + pieces.len());
+    let (mut first, mut next) = (alloc::vec![0; runs], alloc::vec![0; items]);
+    for (piece, item) in pieces.iter().zip(runs..items).rev() {
+        let (mut path, mut item) = (piece.place.run, Item::try_from(item).expect("they fit in memory"));
+        // A run joins the list of its parent when it gets its first item.
+        loop {
+            let before = core::mem::replace(&mut first[path.0 as usize], item);
+            next[item as usize] = before;
+            let Some(node) = paths.last(path).filter(|_| before == 0) else { break };
+            (item, path) = (path.0, node.parent);
+        }
+    }
+    let stack = alloc::vec![(Level::letter(0), 0)];
+    let mut walk = Walk { paths, pieces, first, next, stack, twins: Vec::new(), visit };
+    walk.run(0..1);
     walk.twins
 }
 
 impl<'a> Walk<'_, 'a> {
-    /// Visits a run and all below it. `parts` are the items of the stack that lie in it.
-    fn run(&mut self, parts: Range<usize>, depth: usize) {
-        let first = self.stack.len();
-        parts.for_each(|part| self.split(self.stack[part].1.clone(), depth));
-        self.stack[first..].sort_by_key(|item| item.0);
+    fn piece(&self, item: Item) -> Option<&Listed<'a>> {
+        self.pieces.get((item as usize).wrapping_sub(self.first.len()))
+    }
+
+    /// Visits a run and all below it. `copies` are the items of the stack that name it.
+    fn run(&mut self, copies: Range<usize>) {
+        let (path, first) = (Path(self.stack[copies.start].1), self.stack.len());
+        copies.for_each(|copy| self.gather(self.stack[copy].1));
+        self.stack[first..].sort_unstable_by_key(|item| item.0);
         // What is left of the run's last piece, and the index after it.
-        let (mut open, mut end, mut at): (Option<Piece<&'a str>>, _, _) = (None, i32::MIN, first);
-        while let Some((level, numbers)) = self.stack.get(at).cloned() {
+        let (mut open, mut end, mut at): (Option<Listed<'a>>, _, _) = (None, i32::MIN, first);
+        while let Some((level, item)) = self.stack.get(at).copied() {
             let (rank, from) = (level.rank(), at);
             at += 1;
-            if level.is_letter() {
-                let piece = self.pieces[numbers.start].take().expect(ONCE);
+            if let Some(piece) = self.piece(item).map(|piece| piece.with_run(path)) {
                 if rank < end {
                     self.twins.push(piece);
                 } else {
@@ -90,24 +103,27 @@ impl<'a> Walk<'_, 'a> {
             });
             before.into_iter().for_each(&mut *self.visit);
             at += self.stack[at..].iter().take_while(|item| item.0 == level).count();
-            if at - from == 1 && numbers.len() == 1 {
-                (self.visit)(self.pieces[numbers.start].take().expect(ONCE));
-            } else {
-                self.run(from..at, depth + 1);
+            // Most runs are one piece.
+            let only = self.first[item as usize];
+            match self.piece(only).filter(|_| at - from == 1 && self.next[only as usize] == 0).copied() {
+                Some(piece) => (self.visit)(piece),
+                None => self.run(from..at),
             }
         }
         open.into_iter().for_each(&mut *self.visit);
         self.stack.truncate(first);
     }
 
-    /// Adds pieces to the stack. Neighbours that share their step at `depth` stay one item.
-    fn split(&mut self, Range { mut start, end }: Range<usize>, depth: usize) {
-        while start < end {
-            let count = 1 + self.shared[start + 1..end].iter().take_while(|shared| **shared > depth).count();
-            let place = &self.pieces[start].as_ref().expect(ONCE).place;
-            let level = place.run.get(depth).map_or(Level::letter(place.index), |step| Level::child(*step));
-            self.stack.push((level, start..start + count));
-            start += count;
+    /// Adds the contents of a run to the stack.
+    fn gather(&mut self, run: Item) {
+        let mut item = self.first[run as usize];
+        while item != 0 {
+            let level = match self.piece(item) {
+                Some(piece) => Level::letter(piece.place.index),
+                None => Level::child(self.paths.last(Path(item)).expect("the root is in no run").step),
+            };
+            self.stack.push((level, item));
+            item = self.next[item as usize];
         }
     }
 }

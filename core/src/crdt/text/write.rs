@@ -9,10 +9,12 @@ use super::codec::Encoded;
 use super::format::Edges;
 use super::keys::Keys;
 use super::loaded::{Held, LoadedText};
+use super::paths::Paths;
 use super::piece::{Facts, Id, Piece, narrow, wide};
 use super::place::{At, DEPTH, Gap, Place};
-use super::rope::{Pos, Size, Unit};
+use super::rope::{Pos, SHORT};
 use super::session::{Class, Session};
+use super::size::{Size, Unit};
 use super::typing::Caret;
 use super::undo::UndoNotes;
 use super::wrong;
@@ -97,17 +99,45 @@ impl LoadedText {
             return Err(DataError::Delta(DeltaError::TooLarge).into());
         }
         let size = Size::of(text);
-        let is_there =
-            |caret: &mut Caret| (caret.unit, caret.at, caret.at) == (unit, at, range.end) && !text.is_empty();
-        let (pos, place) = match self.caret.take_if(is_there) {
-            Some(Caret { pos, place, .. }) => {
-                debug_assert_eq!(Some(&place), self.typed_place(self.seek(unit, at)?, None, 1).as_ref());
-                (pos, place)
-            }
-            None => match self.clear(rows, unit, range.clone(), size[Unit::Chars])? {
-                Some(found) => found,
-                None => return Ok(()),
-            },
+        let is_there = |caret: &Caret| (caret.unit, caret.at, caret.at) == (unit, at, range.end);
+        if self.caret.as_ref().is_some_and(is_there) && (1..=SHORT).contains(&text.len()) {
+            self.type_on(text, size);
+            return Ok(());
+        }
+        self.splice_elsewhere(rows, unit, range, text, size)
+    }
+
+    /// Inserts letters at the caret.
+    #[inline]
+    fn type_on(&mut self, text: &str, size: Size) {
+        let count = narrow(size[Unit::Chars]);
+        debug_assert!(self.caret.as_ref().is_some_and(|Caret { unit, at, place, .. }| {
+            self.seek(*unit, *at).is_ok_and(|pos| self.typed_place(pos, None, 1).as_ref() == Some(place))
+        }));
+        let id = self.session_mut().ids(count);
+        let Caret { unit, at, pos, place } = self.caret.as_mut().expect("there is a caret");
+        let piece = Piece { id, place: Place { run: &*place.run, index: place.index }, count, text };
+        self.note.undo.iter_mut().for_each(|undo| undo.add(true, &piece));
+        self.note.writer.more_letters(&piece);
+        self.note.is_changed = true;
+        (*at, place.index) = (*at + size[*unit], place.index + count);
+        if !self.letters.shown.lengthen(pos, count, text) {
+            self.caret = None;
+        }
+    }
+
+    #[inline(never)]
+    fn splice_elsewhere<W: WriteRows>(
+        &mut self,
+        rows: &mut W,
+        unit: Unit,
+        range: Range<usize>,
+        text: &str,
+        size: Size,
+    ) -> Result<(), W::Error> {
+        let at = range.start;
+        let Some((pos, place)) = self.clear(rows, unit, range.clone(), size[Unit::Chars])? else {
+            return Ok(());
         };
         let piece = self.note_letters(place, narrow(size[Unit::Chars]), text);
         let after = self.letters.shown.insert(pos, &piece).filter(|_| range.is_empty());
@@ -181,7 +211,7 @@ impl LoadedText {
         let id = self.letters.shown.id(pos);
         let place = (self.note.undo.is_some() || self.letters.has_hidden()).then(|| {
             let piece = self.letters.shown.piece(pos, count);
-            self.note.undo.iter_mut().for_each(|undo| undo.add(false, &piece));
+            self.note.undo.iter_mut().for_each(|undo| undo.add(false, &piece.written()));
             piece.place
         });
         self.letters.shown.remove(pos, count);
@@ -230,8 +260,8 @@ impl LoadedText {
     #[inline]
     fn note_letters<'a>(&mut self, place: Place, count: i32, text: &'a str) -> Piece<&'a str> {
         let piece = Piece { id: self.session_mut().ids(count), place, count, text };
-        self.note.undo.iter_mut().for_each(|undo| undo.add(true, &piece));
-        self.note.writer.letters(&piece);
+        self.note.undo.iter_mut().for_each(|undo| undo.add(true, &piece.written()));
+        self.note.writer.letters(&piece.written());
         self.note.is_changed = true;
         piece
     }
@@ -372,7 +402,7 @@ impl LoadedText {
     ) -> Result<(), W::Error> {
         for (payload, extent) in encoded {
             let (key, payloads) = (self.new_key(class)?, core::slice::from_ref(&payload));
-            let read = || Held::read(payloads, &mut Facts::default());
+            let read = || Held::read(payloads, &mut Paths::default(), &mut Facts::default());
             let held = match class {
                 Class::Page => Held { payloads: payloads.to_vec(), extent, is_sound: true, deletes: 0 },
                 _ => read(),
