@@ -6,6 +6,7 @@
 mod disk;
 mod durable;
 mod file;
+mod import;
 mod live;
 mod stream;
 
@@ -32,6 +33,7 @@ fn run(task: &Task) -> Option<Measures> {
         match task.workload.as_str() {
             "W7-file" => Some(file::keep(task)),
             "bulk" => Some(file::bulk(task)),
+            "import" => Some(import::run(task).await),
             "W12" => Some(durable::rejoin(task).await),
             "W12-redb" => Some(durable::redb(task)),
             "W12-layout" => Some(durable::redb_in_layout(task)),

@@ -1,140 +1,10 @@
-//! The workloads with their sizes, contenders and goals.
-//!
-//! To add a peer: a program in `src/bin/`, its name in [`MAPS`]. To add a workload: a function in the library's
-//! `workload`, a section here.
+//! The workloads of the page, in its order.
 
-use crate::Amount;
-use crate::goal::Better::{self, Less, More};
+use super::{
+    ALONE, BASE, CLOSED, Case, FILE, MAPS, MEMORY, NO_LOG, OURS, Section, Setting, metric, node, with,
+};
+use crate::goal::Better::{Less, More};
 use crate::goal::Goal::{self, Figure, Steady, Times};
-
-/// A workload.
-pub(crate) struct Section {
-    pub(crate) id: &'static str,
-    pub(crate) title: &'static str,
-    /// Describes the workload, with notes on individual contenders.
-    pub(crate) about: &'static str,
-    pub(crate) cases: Vec<Case>,
-}
-
-/// A workload in one size.
-pub(crate) struct Case {
-    pub(crate) label: &'static str,
-    setting: Setting,
-    pub(crate) contenders: Vec<Contender>,
-    pub(crate) metrics: Vec<Metric>,
-}
-
-/// The numbers of a case.
-#[derive(Clone, Copy)]
-struct Setting {
-    workload: &'static str,
-    rows: usize,
-    batch: usize,
-    changed: usize,
-    writes: usize,
-    replicas: usize,
-    values: &'static str,
-}
-
-/// A library or variant, and the program that measures it.
-#[derive(Clone)]
-pub(crate) struct Contender {
-    pub(crate) name: &'static str,
-    pub(crate) program: String,
-    /// A suffix for the workload's name, which selects a variant.
-    form: &'static str,
-    log: bool,
-}
-
-/// A figure of a case.
-pub(crate) struct Metric {
-    /// The name in the programs' output.
-    pub(crate) name: &'static str,
-    /// The label in the report.
-    pub(crate) label: &'static str,
-    pub(crate) better: Better,
-    pub(crate) goal: Goal,
-    /// The contender that the goal applies to.
-    pub(crate) who: &'static str,
-    /// The reason to show if the goal is missed.
-    pub(crate) why: &'static str,
-}
-
-const BASE: Setting =
-    Setting { workload: "W1", rows: 100_000, batch: 100, changed: 0, writes: 0, replicas: 1, values: "hex" };
-
-/// Peers with a map.
-const MAPS: [&str; 5] = ["automerge", "yrs", "loro", "crdts", "iroh-docs"];
-const OURS: &str = "rejoin";
-const ALONE: &str = "rejoin value";
-const NO_LOG: &str = "rejoin, no log";
-const CLOSED: &str = "rejoin, closed space";
-const FILE: &str = "rejoin file";
-const MEMORY: &str = "rejoin in memory";
-
-impl Case {
-    /// Returns the unique key of this case.
-    pub(crate) fn key(&self) -> String {
-        self.key_of(self.label)
-    }
-
-    /// Returns the key of another case of the same workload.
-    pub(crate) fn key_of(&self, label: &str) -> String {
-        format!("{} {label}", self.setting.workload)
-    }
-
-    /// The command line of a contender.
-    pub(crate) fn words(&self, contender: &Contender, amount: Amount) -> Vec<String> {
-        let Setting { workload, rows, batch, changed, writes, replicas, values } = self.setting;
-        let tenth =
-            |number: usize| if amount == Amount::Quick && number > 1000 { number / 10 } else { number };
-        vec![
-            format!("{workload}{}", contender.form),
-            format!("rows={}", tenth(rows)),
-            format!("batch={batch}"),
-            format!("changed={changed}"),
-            format!("writes={}", tenth(writes)),
-            format!("replicas={replicas}"),
-            format!("values={values}"),
-            format!("log={}", u8::from(contender.log)),
-        ]
-    }
-}
-
-fn contender(name: &'static str) -> Contender {
-    let program = format!("bench-{name}");
-    let (program, form, log) = match name {
-        OURS => (program, "", true),
-        ALONE => ("bench-rejoin".into(), "-alone", true),
-        NO_LOG => ("bench-rejoin".into(), "", false),
-        CLOSED => ("bench-rejoin".into(), "-closed", true),
-        FILE => ("bench-node".into(), "-file", true),
-        _ => (program, "", true),
-    };
-    Contender { name, program, form, log }
-}
-
-fn node(name: &'static str, form: &'static str) -> Contender {
-    Contender { name, program: "bench-node".into(), form, log: true }
-}
-
-fn with(ours: &[&'static str], peers: &[&'static str]) -> Vec<Contender> {
-    ours.iter().chain(peers).map(|name| contender(name)).collect()
-}
-
-fn metric(name: &'static str, label: &'static str, better: Better, goal: Goal) -> Metric {
-    Metric { name, label, better, goal, who: OURS, why: "" }
-}
-
-impl Metric {
-    fn of(self, who: &'static str) -> Self {
-        Self { who, ..self }
-    }
-
-    fn why(self, why: &'static str) -> Self {
-        Self { why, ..self }
-    }
-}
 
 /// Returns all workloads, in the order of the report.
 pub(crate) fn sections() -> Vec<Section> {
@@ -150,6 +20,7 @@ pub(crate) fn sections() -> Vec<Section> {
         many_objects(),
         reconcile(),
         bulk(),
+        import(),
         keep(),
         overwrite(),
         text(),
@@ -355,9 +226,11 @@ fn text() -> Section {
         setting: Setting { workload: "W9", batch, ..BASE },
         contenders: contenders.clone(),
         metrics: vec![
-            metric("ms", "ms", Less, Figure(ms)),
+            metric("ms", "ms", Less, Figure(ms))
+                .why("besides the edits, the time includes 260 signatures, the compactions and the store"),
             metric("saved", "saved B", Less, Figure(110e3)),
-            metric("load ms", "load ms", Less, Figure(5.0)),
+            metric("load ms", "load ms", Less, Figure(5.0))
+                .why("loading inflates and verifies a backup image, then sorts all letters by their places"),
             metric("heap", "heap B", Less, Figure(3e6)),
         ],
     };
@@ -510,6 +383,27 @@ fn overwrite() -> Section {
                      the rest tracks unpublished deltas (40 bytes each, at most 16,384)",
                 ),
                 metric("saved", "saved B per key", Less, Figure(80.0)).why(SAVED_WHY),
+            ],
+        }],
+    }
+}
+
+fn import() -> Section {
+    Section {
+        id: "import",
+        title: "Importing rows",
+        about: "A new node writes rows as `rejoin import` does: it sorts them, looks up each key, and saves them in \
+                transactions of 2,000. The time is wall-clock, until the node is closed. It leaves out reading and parsing \
+                a file.",
+        cases: vec![Case {
+            label: "1M rows",
+            setting: Setting { workload: "import", rows: 1_000_000, batch: 2000, ..BASE },
+            contenders: vec![node(OURS, "")],
+            metrics: vec![
+                metric("s", "seconds", Less, Figure(5.0)).why(
+                    "closing alone takes a third or more, because redb compacts the file that has grown",
+                ),
+                metric("files", "B on disk", Less, Figure(130e6)),
             ],
         }],
     }

@@ -1,0 +1,49 @@
+//! Fills the store of a node as `rejoin import` does, from rows that are parsed already.
+
+use std::path::Path;
+use std::time::Instant;
+
+use rejoin::{Commit, Node};
+use rejoin_benches::measure::Measures;
+use rejoin_benches::program::Task;
+use rejoin_benches::rows::rows;
+
+use crate::disk::WORKS;
+use crate::{begin, text};
+
+/// Sorts the rows, and writes those that differ in transactions of `batch`. Each is prepared while the previous one is saved.
+pub(crate) async fn run(task: &Task) -> Measures {
+    let (folder, mut all) = (tempfile::tempdir().expect(WORKS), rows(task.rows, task.values));
+    let start = Instant::now();
+    let node = Node::builder(folder.path().join("node")).offline(true).open().await.expect(WORKS);
+    let space = begin(&node).await;
+    let (map, mut saving) = (space.map::<String, String>("m"), None::<Commit<()>>);
+    all.sort_unstable_by(|one, other| one.key.cmp(&other.key));
+    for part in all.chunks(task.batch) {
+        // Outside of the transaction, like the command's parsing. The node can then begin to save the previous one.
+        let part: Vec<_> = part.iter().map(|row| (row.key.clone(), text(row).to_owned())).collect();
+        let commit = space.batch(|batch| {
+            for (key, value) in part {
+                if batch.get(&map, &key)?.as_ref() != Some(&value) {
+                    batch.put(&map, key, value);
+                }
+            }
+            Ok(())
+        });
+        if let Some(previous) = saving.replace(commit) {
+            previous.await.expect(WORKS);
+        }
+    }
+    saving.expect("there are rows").await.expect(WORKS);
+    assert_eq!(space.status().expect(WORKS).rows, task.rows as u64, "rows were lost");
+    node.close().await.expect(WORKS);
+    Measures::default().with("s", start.elapsed().as_secs_f64()).with("files", bytes(folder.path()) as f64)
+}
+
+/// The size of a file, or of all files in a folder.
+fn bytes(path: &Path) -> u64 {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| bytes(&entry.expect(WORKS).path())).sum(),
+        Err(_) => std::fs::metadata(path).expect(WORKS).len(),
+    }
+}
