@@ -150,14 +150,13 @@ impl Committer {
         }
     }
 
-    /// Makes a commit durable, on a thread that may block.
+    /// Makes a commit durable, on a thread that may block. It starts at once, also if the result is not awaited yet.
     #[cfg(not(target_family = "wasm"))]
-    pub(super) async fn commit_on_thread(self, commit: Commit) -> Outcome {
-        on_thread(move || {
+    pub(super) fn commit_on_thread(self, commit: Commit) -> impl Future<Output = Outcome> {
+        joined(tokio::task::spawn_blocking(move || {
             let result = self.commit(&commit);
             (commit, result)
-        })
-        .await
+        }))
     }
 
     #[cfg(not(target_family = "wasm"))]
@@ -173,7 +172,12 @@ impl Committer {
 
 #[cfg(not(target_family = "wasm"))]
 pub(super) async fn on_thread<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match tokio::task::spawn_blocking(work).await {
+    joined(tokio::task::spawn_blocking(work)).await
+}
+
+#[cfg(not(target_family = "wasm"))]
+async fn joined<T>(thread: tokio::task::JoinHandle<T>) -> T {
+    match thread.await {
         Ok(result) => result,
         Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
         // The runtime is shutting down, and this task with it.
@@ -217,5 +221,23 @@ impl Store for Storage {
             Self::Disk(store) => store.content_hashes(first, last, most),
             Self::Memory(store) => store.content_hashes(first, last, most),
         }
+    }
+}
+
+#[cfg(all(test, feature = "faults", not(target_family = "wasm")))]
+mod tests {
+    use super::*;
+
+    /// An import's commits waited for its next transaction, because the loop needed the lock before it awaited them.
+    #[tokio::test]
+    async fn a_commit_starts_before_it_is_awaited() {
+        let (started, has_started) = std::sync::mpsc::channel();
+        let committer = Committer::Scripted(Arc::new(move |commit| {
+            started.send(commit.id).expect("the test listens");
+            Ok(())
+        }));
+        let outcome = committer.commit_on_thread(Commit::new(7, Vec::new()));
+        assert_eq!(has_started.recv_timeout(std::time::Duration::from_secs(30)), Ok(7));
+        assert!(outcome.await.1.is_ok());
     }
 }

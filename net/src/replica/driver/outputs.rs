@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use rejoin_core::engine::{Event, Output};
+use rejoin_core::engine::{Engine, Event, Output};
+use rejoin_core::store::Commit;
 use tracing::{debug, warn};
 
 use super::commits::Commits;
@@ -26,17 +27,19 @@ impl Outputs {
         // Streams whose peers do not read. They end after the outputs that the engine has already made for them.
         let mut stuck = Vec::new();
         loop {
-            let mut outputs = Vec::new();
-            if let Some(engine) = &mut self.shared.state().engine {
-                outputs.extend(std::iter::from_fn(|| engine.poll_output()));
+            let (commit, outputs) = self.poll();
+            let is_done = commit.is_none() && outputs.is_empty() && stuck.is_empty();
+            // The commit starts before the lock is needed again, because a large transaction may be holding it by now.
+            if let Some(commit) = commit {
+                self.commits.begin(commit);
             }
             features::follow(&mut self.streams, &outputs);
-            if outputs.is_empty() && stuck.is_empty() {
+            if is_done {
                 break;
             }
             for output in outputs {
                 match output {
-                    Output::Persist(commit) => self.commits.begin(commit),
+                    Output::Persist(_) => unreachable!("it was taken apart"),
                     Output::Send { session, frame } => {
                         stuck.extend((!self.streams.send_of_engine(session, frame)).then_some(session));
                     }
@@ -57,6 +60,18 @@ impl Outputs {
         for (session, frame) in self.streams.mesh.take_due(Instant::now()) {
             self.streams.send(session, frame);
         }
+    }
+
+    /// Takes all outputs of the engine. It has one commit in flight at most.
+    fn poll(&self) -> (Option<Commit>, Vec<Output>) {
+        let (mut state, mut commit, mut others) = (self.shared.state(), None, Vec::new());
+        while let Some(output) = state.engine.as_mut().and_then(Engine::poll_output) {
+            match output {
+                Output::Persist(next) => commit = Some(next),
+                other => others.push(other),
+            }
+        }
+        (commit, others)
     }
 
     /// Sends membership records that were made here, and presents a new invitation.
