@@ -15,12 +15,13 @@
 //!
 //! [`Disk`] locks the whole file once, for all databases that are opened on it one after another.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use redb::{BackendError, StorageBackend};
 use rejoin_core::store::StoreError;
@@ -63,6 +64,11 @@ impl Disk {
         self.open()?.read(offset, out)
     }
 
+    /// Makes the file longer, durably.
+    pub(super) fn extend_to(&self, len: u64) -> io::Result<()> {
+        [Change::SetLen(len), Change::Sync].iter().try_for_each(|change| change.apply(self))
+    }
+
     /// Closes and unlocks the file. Every later access fails.
     pub(super) fn close(&self) {
         if !self.closed.swap(true, Ordering::AcqRel) {
@@ -100,7 +106,7 @@ struct Inner {
     buffer: RwLock<Option<Buffer>>,
     /// Serializes writes, so that none reaches the file after a failed one. Reads do not take this lock.
     order: Mutex<()>,
-    failure: Mutex<Option<StoreError>>,
+    failure: OnceLock<StoreError>,
     /// If set, all reads and writes through this backend fail.
     is_given_up: AtomicBool,
 }
@@ -109,7 +115,7 @@ impl BufferedBackend {
     /// Creates a backend that buffers all writes.
     pub(super) fn buffering(disk: &Arc<Disk>) -> io::Result<Self> {
         let buffer = RwLock::new(Some(Buffer { log: Some(Vec::new()), ..Buffer::above(disk)? }));
-        let (order, failure, is_given_up) = (Mutex::new(()), Mutex::new(None), AtomicBool::new(false));
+        let (order, failure, is_given_up) = (Mutex::new(()), OnceLock::new(), AtomicBool::new(false));
         Ok(Self(Arc::new(Inner { disk: Arc::clone(disk), buffer, order, failure, is_given_up })))
     }
 
@@ -129,13 +135,12 @@ impl BufferedBackend {
 
     /// Returns the first failed write. Writes that redb has reported since are not in the file.
     pub(super) fn failure(&self) -> Option<StoreError> {
-        self.0.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.0.failure.get().cloned()
     }
 
     /// Starts to buffer permanently, and returns the first failure.
     pub(super) fn fail(&self, error: StoreError) -> StoreError {
-        let mut failure = self.0.failure.lock().unwrap_or_else(PoisonError::into_inner);
-        failure.get_or_insert(error).clone()
+        self.0.failure.get_or_init(|| error).clone()
     }
 
     /// Blocks all access if it is buffering. redb then skips its closing work, which would be discarded and could read
@@ -158,7 +163,7 @@ impl BufferedBackend {
         if self.is_given_up() { Err(io::Error::other(GIVEN_UP)) } else { Ok(()) }
     }
 
-    fn change(&self, change: Change) -> io::Result<()> {
+    fn change(&self, change: Change<'_>) -> io::Result<()> {
         self.in_use()?;
         let _order = self.0.order.lock().unwrap_or_else(PoisonError::into_inner);
         let is_buffering = self.0.buffer.read().unwrap_or_else(PoisonError::into_inner).is_some();
@@ -208,18 +213,18 @@ impl StorageBackend for BufferedBackend {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.change(Change::Write(offset, data.to_vec()))
+        self.change(Change::Write(offset, data.into()))
     }
 }
 
 /// A file operation of redb.
-enum Change {
-    Write(u64, Vec<u8>),
+enum Change<'a> {
+    Write(u64, Cow<'a, [u8]>),
     SetLen(u64),
     Sync,
 }
 
-impl Change {
+impl Change<'_> {
     fn apply(&self, disk: &Disk) -> io::Result<()> {
         let backend = disk.open()?;
         match self {
@@ -238,7 +243,7 @@ struct Buffer {
     /// The file's content is valid below this offset. After a truncation and regrowth, the rest reads as zero.
     floor: u64,
     /// The operations in order, if they will be replayed later.
-    log: Option<Vec<Change>>,
+    log: Option<Vec<Change<'static>>>,
 }
 
 impl Buffer {
@@ -268,14 +273,20 @@ impl Buffer {
         if file.is_empty() { Ok(()) } else { disk.read(offset, file) }
     }
 
-    fn take(&mut self, disk: &Disk, change: Change) -> io::Result<()> {
-        match &change {
-            Change::Write(offset, data) => self.write(disk, *offset, data)?,
-            Change::SetLen(len) => self.set_len(*len),
-            Change::Sync => {}
-        }
+    fn take(&mut self, disk: &Disk, change: Change<'_>) -> io::Result<()> {
+        let kept = match change {
+            Change::Write(offset, data) => {
+                self.write(disk, offset, &data)?;
+                Change::Write(offset, data.into_owned().into())
+            }
+            Change::SetLen(len) => {
+                self.set_len(len);
+                Change::SetLen(len)
+            }
+            Change::Sync => Change::Sync,
+        };
         if let Some(log) = &mut self.log {
-            log.push(change);
+            log.push(kept);
         }
         Ok(())
     }
@@ -324,17 +335,17 @@ mod tests {
     use super::*;
 
     /// Builds a write or a length change from random input.
-    fn change(step: (bool, u16, u8)) -> Change {
+    fn change(step: (bool, u16, u8)) -> Change<'static> {
         let (is_write, place, byte) = step;
         let place = u64::from(place) % 20_000;
         if is_write {
-            Change::Write(place, vec![byte; usize::from(byte) * 40])
+            Change::Write(place, vec![byte; usize::from(byte) * 40].into())
         } else {
             Change::SetLen(place)
         }
     }
 
-    fn apply(model: &mut Vec<u8>, change: &Change) {
+    fn apply(model: &mut Vec<u8>, change: &Change<'_>) {
         match change {
             Change::Write(offset, data) => {
                 let (start, end) = (index(*offset), index(*offset) + data.len());

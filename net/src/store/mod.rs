@@ -28,6 +28,7 @@ mod error;
 mod fresh;
 mod handle;
 mod layout;
+mod length;
 mod lineage;
 mod open;
 mod pack;
@@ -218,7 +219,7 @@ impl RedbStore {
         let ready = shared.close();
         drop(handle);
         let closed = ready.map_or(Ok(()), |ready| {
-            if shared.has_grown() {
+            if shared.needs_compaction() {
                 // A live clone prevents this. After a disk error, closing fails too.
                 let _ = ready.compact();
             }

@@ -8,7 +8,6 @@
 //! The current snapshot keeps its old database, and the new database pins that snapshot's pages until the next `show`.
 //! After that, clones of the old snapshot return errors.
 
-use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use redb::ReadableDatabase;
@@ -21,11 +20,7 @@ use super::handle::{Handle, HostChange, Tables};
 use super::layout::{HOST, Layout};
 use super::side::SideFile;
 use super::upgrade::upgrade;
-use super::{OpenOptions, open};
-
-/// Closing compacts a file of such a length, if the length has doubled since the opening. A shorter file gains little.
-/// A longer one would delay the closing by several seconds.
-const COMPACTED_BYTES: RangeInclusive<u64> = 16 << 20..=512 << 20;
+use super::{OpenOptions, length, open};
 
 /// Makes commits durable.
 ///
@@ -91,7 +86,7 @@ pub(super) struct Shared {
     place: String,
     /// Whether the file had been closed cleanly before the first opening.
     pub(super) was_closed: bool,
-    /// The length of the file after that opening.
+    /// The length of the file at that opening, before it was rounded up.
     opened_bytes: u64,
     /// Locked only briefly.
     current: Mutex<Current>,
@@ -135,11 +130,17 @@ impl Shared {
             upgrade(&disk, options, place)?;
             opening = open::look(&disk, options, place)?;
         }
+        let opened_bytes = disk.len().unwrap_or(u64::MAX);
+        if let Some(bytes) = length::rounded_up(opened_bytes).filter(|_| was_closed) {
+            drop(opening);
+            // redb takes the length as it finds it. Without the room, the store works as well.
+            let _ = disk.extend_to(bytes);
+            opening = open::look(&disk, &OpenOptions { verify_bytes: 0, ..options.clone() }, place)?;
+        }
         let handle = Arc::new(opening.finish(place)?);
         let current = Current { state: State::Ready(handle), unshown: false, pin: None, retired: Vec::new() };
         let (current, turn) = (Mutex::new(current), Mutex::new(count));
         let (options, place) = (options.clone(), place.to_owned());
-        let opened_bytes = disk.len().unwrap_or(u64::MAX);
         Ok(Arc::new(Self {
             disk,
             options,
@@ -156,11 +157,8 @@ impl Shared {
         *lock(&self.side) = Some(side);
     }
 
-    /// Returns whether the file has grown enough to be compacted. The opening must have verified it, because moved pages
-    /// get new checksums.
-    pub(super) fn has_grown(&self) -> bool {
-        let has_doubled = |bytes| COMPACTED_BYTES.contains(&bytes) && bytes / 2 >= self.opened_bytes;
-        self.opened_bytes <= self.options.verify_bytes && self.disk.len().is_ok_and(has_doubled)
+    pub(super) fn needs_compaction(&self) -> bool {
+        self.disk.len().is_ok_and(|bytes| length::needs_compaction(self.opened_bytes, bytes, &self.options))
     }
 
     /// The database that new reads and transactions go to.
