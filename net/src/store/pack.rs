@@ -1,12 +1,16 @@
 //! A pack: neighbouring entries of a table in one redb value, stored under the key of its last entry.
 //!
-//! Each entry omits the start of its key and the start of its value that it shares with the entry before it. A pack
-//! fills at most one page, unless it has only one entry. docs/format.md describes the bytes.
+//! Each entry omits what it shares with the entry before it: the start of its key, the start of its value, and one later
+//! run of its value. A pack fills at most one page, unless it has only one entry. docs/format.md describes the bytes.
 
 use rejoin_core::store::StoreError;
 
 /// The room for a pack and its key: a page of redb, less its header and two offsets.
 const ROOM: usize = 4096 - 12;
+/// The first byte of a pack whose entries have runs. Earlier packs start with 0, and are still read.
+const HAS_RUNS: u8 = 1;
+/// A run starts at most this far after the shared start. That passes a dot's hash, or a row's seq.
+const RUN_GAP: usize = 32;
 
 /// Returns whether a pack exceeds a page. Such a pack has only one entry.
 pub(super) const fn is_large(last: &[u8], bytes: &[u8]) -> bool {
@@ -51,20 +55,26 @@ impl Unpacker {
     }
 
     fn read(&mut self, bytes: &[u8]) -> Option<()> {
-        let mut rest = bytes.get(self.at..)?;
+        let has_runs = bytes.first() == Some(&HAS_RUNS);
+        let mut rest = bytes.get(self.at.max(has_runs.into())..)?;
         let (key_shared, key_rest) = (take_number(&mut rest)?, take_number(&mut rest)?);
         let (value_shared, value_rest) = (take_number(&mut rest)?, take_number(&mut rest)?);
+        let run = if has_runs { take_number(&mut rest)? } else { 0 };
+        let gap = if run > 0 { take_number(&mut rest)? } else { 0 };
         let (key, rest) = rest.split_at_checked(key_rest)?;
         let (value, rest) = rest.split_at_checked(value_rest)?;
+        let (before_run, after_run) = value.split_at_checked(gap)?;
+        let run_end = value_shared.checked_add(gap)?.checked_add(run)?;
         // The shared part is as long as possible, so the next byte decides the order.
         let ascends = key.first() > self.key.get(key_shared..)?.first();
-        if (self.at > 0 && !ascends) || value_shared > self.value.len() {
+        if (self.at > 0 && !ascends) || run_end > self.value.len() {
             return None;
         }
         self.key.truncate(key_shared);
         self.key.extend_from_slice(key);
-        self.value.truncate(value_shared);
-        self.value.extend_from_slice(value);
+        self.value[value_shared..][..gap].copy_from_slice(before_run);
+        self.value.truncate(run_end);
+        self.value.extend_from_slice(after_run);
         self.at = bytes.len() - rest.len();
         Some(())
     }
@@ -95,19 +105,27 @@ impl Packer {
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
         let (key_shared, value_shared) = (shared(&self.key, key), shared(&self.value, value));
         let (key_rest, value_rest) = (&key[key_shared..], &value[value_shared..]);
+        let (gap, run) = shared_run(&self.value[value_shared..], value_rest);
         let before = self.bytes.len();
-        self.bytes.reserve(ROOM.saturating_sub(before));
-        for number in [key_shared, key_rest.len(), value_shared, value_rest.len()] {
+        if before == 0 {
+            self.bytes.reserve(ROOM);
+            self.bytes.push(HAS_RUNS);
+        }
+        for number in [key_shared, key_rest.len(), value_shared, value_rest.len() - run, run] {
             put_number(&mut self.bytes, number);
         }
-        let size = self.bytes.len() + key_rest.len() + value_rest.len() + key.len();
+        if run > 0 {
+            put_number(&mut self.bytes, gap);
+        }
+        let size = self.bytes.len() + key_rest.len() + value_rest.len() - run + key.len();
         if before > 0 && (size > ROOM || before >= self.enough) {
             self.bytes.truncate(before);
             self.close();
             return self.push(key, value);
         }
         self.bytes.extend_from_slice(key_rest);
-        self.bytes.extend_from_slice(value_rest);
+        self.bytes.extend_from_slice(&value_rest[..gap]);
+        self.bytes.extend_from_slice(&value_rest[gap + run..]);
         self.key.truncate(key_shared);
         self.key.extend_from_slice(key_rest);
         if size >= ROOM {
@@ -115,6 +133,30 @@ impl Packer {
         }
         self.value.truncate(value_shared);
         self.value.extend_from_slice(value_rest);
+    }
+
+    /// Adds an entry of an old pack and all that follow it, as the last entries. It copies their bytes if they fit.
+    pub(super) fn push_rest(
+        &mut self,
+        mut entry: Unpacker,
+        last: &[u8],
+        bytes: &[u8],
+    ) -> Result<(), StoreError> {
+        self.push(&entry.key, &entry.value);
+        let rest = &bytes[entry.at..];
+        if bytes[0] == HAS_RUNS
+            && !self.bytes.is_empty()
+            && self.bytes.len() + rest.len() + last.len() <= ROOM
+        {
+            self.bytes.extend_from_slice(rest);
+            last.clone_into(&mut self.key);
+            self.close();
+            return Ok(());
+        }
+        while entry.advance(last, bytes)? {
+            self.push(&entry.key, &entry.value);
+        }
+        Ok(())
     }
 
     fn close(&mut self) {
@@ -162,6 +204,12 @@ fn shared(one: &[u8], other: &[u8]) -> usize {
     start + one[start..].iter().zip(&other[start..]).take_while(|(one, other)| one == other).count()
 }
 
+/// Returns the offset and the length of the first run of at least four bytes in which two values agree, or zeros.
+fn shared_run(one: &[u8], other: &[u8]) -> (usize, usize) {
+    let gap = one.windows(4).zip(other.windows(4)).take(RUN_GAP).position(|(one, other)| one == other);
+    gap.map_or((0, 0), |gap| (gap, shared(&one[gap..], &other[gap..])))
+}
+
 fn put_number(bytes: &mut Vec<u8>, mut number: usize) {
     while number >= 0x80 {
         bytes.push(number.to_le_bytes()[0] | 0x80);
@@ -204,16 +252,31 @@ mod tests {
     fn the_bytes_are_as_documented() {
         let mut packer = Packer::new();
         packer.push(b"ab", b"one");
-        packer.push(b"ac", b"only");
+        packer.push(b"ac", b"only this");
+        packer.push(b"ad", b"once this is");
         let packs = packer.finish();
-        assert_eq!(packs[0].last, b"ac");
-        assert_eq!(packs[0].bytes, b"\0\x02\0\x03abone\x01\x01\x02\x02cly");
+        assert_eq!(packs[0].last, b"ad");
+        let entries: [&[u8]; 3] =
+            [b"\0\x02\0\x03\0abone", b"\x01\x01\x02\x07\0cly this", b"\x01\x01\x02\x05\x05\x02dce is"];
+        assert_eq!(packs[0].bytes, [&[HAS_RUNS], &entries.concat()[..]].concat());
+    }
+
+    #[test]
+    fn a_pack_without_runs_is_read_and_rewritten() {
+        let (old, mut entry, mut packer) =
+            (b"\0\x02\0\x03abone\x01\x01\x02\x02cly", Unpacker::default(), Packer::new());
+        let entries = vec![(b"ab".to_vec(), b"one".to_vec()), (b"ac".to_vec(), b"only".to_vec())];
+        assert_eq!(unpacked(b"ac", old), Ok(entries.clone()));
+        entry.seek(b"ab", old).expect("sound");
+        packer.push_rest(entry, b"ac", old).expect("sound");
+        assert_eq!(unpacked(b"ac", &packer.finish()[0].bytes), Ok(entries));
     }
 
     #[test]
     fn a_flipped_bit_gives_ascending_keys_or_an_error() {
         let mut packer = Packer::new();
-        (0..40_u16).for_each(|n| packer.push(&(n * 50).to_be_bytes(), &vec![7; usize::from(n) * 4]));
+        let value = |n: u16| [&[7], &n.to_le_bytes()[..], &vec![7; usize::from(n) * 4]].concat();
+        (0..40_u16).for_each(|n| packer.push(&(n * 50).to_be_bytes(), &value(n)));
         let Pack { last, bytes } = packer.finish().remove(0);
         for bit in 0..bytes.len() * 8 {
             let mut bytes = bytes.clone();
@@ -231,7 +294,9 @@ mod tests {
         ) -> bool {
             let entry = |(key, byte, size): (Vec<bool>, u8, u16)| {
                 let size = usize::from(size) % if byte < 30 { 6000 } else { 300 };
-                (key.into_iter().map(u8::from).collect(), vec![byte % 3; size])
+                let mut value = vec![byte % 3; size];
+                value.iter_mut().skip(usize::from(byte) % 7).step_by(40).for_each(|it| *it = byte);
+                (key.into_iter().map(u8::from).collect(), value)
             };
             let entries: BTreeMap<Vec<u8>, Vec<u8>> = given.into_iter().map(entry).collect();
             let mut packer = Packer::new();

@@ -150,9 +150,8 @@ fn merged(old: Option<(&[u8], &[u8])>, changes: &[Change<'_>]) -> Result<(Packer
             added += 1;
         }
     }
-    while has_entry {
-        packer.push(&entry.key, &entry.value);
-        has_entry = advance(&mut entry)?;
+    if let Some((last, bytes)) = old.filter(|_| has_entry) {
+        packer.push_rest(entry, last, bytes)?;
     }
     Ok((packer, added))
 }
