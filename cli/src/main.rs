@@ -73,7 +73,10 @@ fn main() -> ExitCode {
             return written.map_or_else(|failure| failure.report(), |()| ExitCode::SUCCESS);
         }
         #[cfg(unix)]
-        Command::Serve(_) | Command::Watch { .. } | Command::Import(_) => heap::share_between_threads(),
+        Command::Serve(_) | Command::Watch { .. } => heap::limit_to(1),
+        // With one heap, the thread that writes rows and the one that saves them would wait for each other.
+        #[cfg(unix)]
+        Command::Import(_) => heap::limit_to(2),
         _ => {}
     }
     rejoin::net::machine::raise_open_files();

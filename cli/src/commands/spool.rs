@@ -12,7 +12,7 @@ use crate::input::Place;
 /// Bytes that are sorted in memory at a time. Merging needs 8 kB and one record for each such run.
 const RUN_BYTES: usize = if cfg!(test) { 1000 } else { 8 * 1024 * 1024 };
 
-#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Record {
     pub(super) object: usize,
     pub(super) key: Vec<u8>,
@@ -31,6 +31,8 @@ pub(super) struct Spool {
 /// What a record is sorted by, and where it lies in the buffer.
 struct Unsorted {
     object: usize,
+    /// The start of the key, padded with zeros. It decides most comparisons without a look at the buffer.
+    prefix: u128,
     key: Range<usize>,
     place: Place,
     record: Range<usize>,
@@ -48,8 +50,11 @@ impl Spool {
             self.bytes.extend_from_slice(part);
         }
         let (key_start, end) = (start + size_of_val(&head), self.bytes.len());
+        let mut prefix = [0; 16];
+        prefix.iter_mut().zip(&key).for_each(|(to, byte)| *to = *byte);
         self.unsorted.push(Unsorted {
             object,
+            prefix: u128::from_be_bytes(prefix),
             key: key_start..key_start + key.len(),
             place,
             record: start..end,
@@ -58,10 +63,16 @@ impl Spool {
     }
 
     fn end_run(&mut self) -> io::Result<()> {
-        let (bytes, mut records) = (std::mem::take(&mut self.bytes), std::mem::take(&mut self.unsorted));
-        records.sort_unstable_by_key(|record| (record.object, &bytes[record.key.clone()], record.place));
+        let (bytes, records) = (&mut self.bytes, &mut self.unsorted);
+        let whole = |record: &Unsorted| (&bytes[record.key.clone()], record.place);
+        records.sort_unstable_by(|one, other| {
+            (one.object, one.prefix)
+                .cmp(&(other.object, other.prefix))
+                .then_with(|| whole(one).cmp(&whole(other)))
+        });
         let (start, mut out) = (self.file.seek(SeekFrom::End(0))?, BufWriter::new(&self.file));
-        records.into_iter().try_for_each(|unsorted| out.write_all(&bytes[unsorted.record]))?;
+        records.drain(..).try_for_each(|unsorted| out.write_all(&bytes[unsorted.record]))?;
+        bytes.clear();
         self.runs.push(start..out.stream_position()?);
         Ok(())
     }
@@ -69,10 +80,14 @@ impl Spool {
     /// All records so far, in order.
     pub(super) fn sorted(&mut self) -> io::Result<Sorted<'_>> {
         self.end_run()?;
+        (self.bytes, self.unsorted) = Default::default();
         let runs = self.runs.iter().map(|run| BufReader::new(Run(&self.file, run.clone()))).collect();
-        let mut sorted = Sorted { runs, heads: BinaryHeap::new() };
+        let mut sorted = Sorted { runs, heads: BinaryHeap::new(), current: Record::EMPTY };
         for (run, input) in sorted.runs.iter_mut().enumerate() {
-            sorted.heads.extend(read_record(input)?.map(|record| Reverse((record, run))));
+            let mut record = Record::EMPTY;
+            if record.read(input)? {
+                sorted.heads.push(Reverse((record, run)));
+            }
         }
         Ok(sorted)
     }
@@ -91,18 +106,24 @@ impl Read for Run<'_> {
 pub(super) struct Sorted<'a> {
     runs: Vec<BufReader<Run<'a>>>,
     heads: BinaryHeap<Reverse<(Record, usize)>>,
+    /// The record that was returned last. The next one that is read reuses its memory.
+    current: Record,
 }
 
 impl Sorted<'_> {
     /// The next record, and the place of a later one with the same key.
-    pub(super) fn next(&mut self) -> io::Result<Option<(Record, Option<Place>)>> {
-        let record = {
-            let Some(mut first) = self.heads.peek_mut() else { return Ok(None) };
-            match read_record(&mut self.runs[first.0.1])? {
-                Some(next) => std::mem::replace(&mut first.0.0, next),
-                None => PeekMut::pop(first).0.0,
+    pub(super) fn next(&mut self) -> io::Result<Option<(&Record, Option<Place>)>> {
+        let record = &mut self.current;
+        match self.heads.peek_mut() {
+            None => return Ok(None),
+            Some(mut first) => {
+                if record.read(&mut self.runs[first.0.1])? {
+                    std::mem::swap(record, &mut first.0.0);
+                } else {
+                    *record = PeekMut::pop(first).0.0;
+                }
             }
-        };
+        }
         let next = self.heads.peek().map(|Reverse((next, _))| next);
         let repeated = next
             .filter(|next| (next.object, &next.key) == (record.object, &record.key))
@@ -111,24 +132,44 @@ impl Sorted<'_> {
     }
 }
 
-fn read_record(input: &mut impl BufRead) -> io::Result<Option<Record>> {
-    if input.fill_buf()?.is_empty() {
-        return Ok(None);
+impl Record {
+    const EMPTY: Self = Self { object: 0, key: Vec::new(), place: Place::START, row: Vec::new() };
+
+    /// Becomes the next record of a run. Returns `false` at its end.
+    fn read(&mut self, input: &mut impl BufRead) -> io::Result<bool> {
+        if input.fill_buf()?.is_empty() {
+            return Ok(false);
+        }
+        let mut head = [[0; 8]; 5];
+        input.read_exact(head.as_flattened_mut())?;
+        let [object, line, column, key, row] = head.map(u64::from_le_bytes);
+        let [object, key, row] =
+            [object, key, row].map(|size| usize::try_from(size).expect("it was written from a usize"));
+        (self.object, self.place) = (object, Place { line, column });
+        for (bytes, length) in [(&mut self.key, key), (&mut self.row, row)] {
+            bytes.resize(length, 0);
+            // Otherwise every run would keep the memory of the largest row.
+            bytes.shrink_to(2 * length + 1024);
+            input.read_exact(bytes)?;
+        }
+        Ok(true)
     }
-    let mut head = [[0; 8]; 5];
-    input.read_exact(head.as_flattened_mut())?;
-    let [object, line, column, key, row] = head.map(u64::from_le_bytes);
-    let [object, key, row] =
-        [object, key, row].map(|size| usize::try_from(size).expect("it was written from a usize"));
-    let mut record = Record { object, key: vec![0; key], place: Place { line, column }, row: vec![0; row] };
-    input.read_exact(&mut record.key)?;
-    input.read_exact(&mut record.row)?;
-    Ok(Some(record))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn keys_sort_as_bytes_also_where_their_prefixes_are_equal() {
+        let (mut spool, long) = (Spool::new().unwrap(), |end| [&[5; 16][..], &[end]].concat());
+        let keys = [vec![], vec![0], vec![0, 0], vec![5; 16], long(0), long(1)];
+        for (key, line) in keys.iter().rev().cloned().zip(1..) {
+            spool.push(Record { object: 0, key, place: Place { line, column: 1 }, row: Vec::new() }).unwrap();
+        }
+        let mut sorted = spool.sorted().unwrap();
+        assert!(std::iter::from_fn(|| Some(sorted.next().unwrap()?.0.key.clone())).eq(keys));
+    }
 
     #[test]
     fn a_key_that_repeats_in_another_run_is_found() {
@@ -139,7 +180,9 @@ mod tests {
         }
         assert!(spool.runs.len() > 5);
         let mut sorted = spool.sorted().unwrap();
-        let all: Vec<_> = std::iter::from_fn(|| sorted.next().unwrap()).collect();
+        let all: Vec<_> =
+            std::iter::from_fn(|| sorted.next().unwrap().map(|(record, later)| (record.clone(), later)))
+                .collect();
         assert!(all.len() == 102 && all.is_sorted());
         let repeats =
             all.iter().filter_map(|(record, later)| Some((record.place.line, later.as_ref()?.line)));

@@ -51,6 +51,20 @@ impl<R> Quotes<R> {
         self.opened.mistake("this quote is not closed at the end of its cell; put the cell in quotes and double each quote inside")
     }
 
+    /// Passes on the start of `bytes` that only continues a cell, and returns its length.
+    fn continue_cell(&mut self, bytes: &[u8]) -> usize {
+        if !matches!(self.state, State::Plain | State::Quoted) {
+            return 0;
+        }
+        let is_text = |byte: &&u8| !matches!(byte, b'"' | b'\r' | b'\n') && **byte != self.separator;
+        let count = bytes.iter().take(VALUE_BYTES - self.row_bytes).take_while(is_text).count();
+        if let text @ [.., last] = &bytes[..count] {
+            (self.previous, self.place, self.row_bytes) =
+                (*last, self.place.after(text), self.row_bytes + count);
+        }
+        count
+    }
+
     /// Returns whether the byte is passed on.
     fn step(&mut self, byte: u8) -> Result<bool, Mistake> {
         let before = self.state;
@@ -102,7 +116,14 @@ impl<R: Read> Read for Quotes<R> {
                 (0, _) => break,
                 _ => {}
             }
-            for at in 0..count {
+            let mut at = 0;
+            loop {
+                let text = self.continue_cell(&buffer[at..count]);
+                buffer.copy_within(at..at + text, kept);
+                (at, kept) = (at + text, kept + text);
+                if at == count {
+                    break;
+                }
                 buffer[kept] = buffer[at];
                 match self.step(buffer[at]) {
                     Ok(passes) => kept += usize::from(passes),
@@ -111,6 +132,7 @@ impl<R: Read> Read for Quotes<R> {
                         break;
                     }
                 }
+                at += 1;
             }
         }
         Ok(kept)

@@ -45,10 +45,11 @@ pub(super) const MAP: u8 = 0x09;
 
 /// Encodes `value` into at most `limit` bytes.
 pub(super) fn encode(value: &Value, limit: usize) -> Result<Vec<u8>, ValueError> {
-    // Most values are text or bytes of some length, or small: they fit without growing.
+    // Most values fit without growing.
     let room = match value {
         Value::Text(text) => text.len() + HEAD_BYTES,
         Value::Bytes(bytes) => bytes.len() + HEAD_BYTES,
+        Value::List(_) | Value::Map(_) => RECORD_BYTES,
         _ => HEAD_BYTES,
     };
     let mut output = Output { bytes: Vec::with_capacity(room.min(limit)), limit };
@@ -75,6 +76,8 @@ pub(crate) fn take_value(rest: &mut &[u8], level: usize) -> Result<Value, ValueE
 
 /// A tag and a length.
 const HEAD_BYTES: usize = 1 + 10;
+/// A few short fields.
+const RECORD_BYTES: usize = 128;
 
 /// Decodes untrusted bytes.
 pub(super) fn decode(bytes: &[u8]) -> Result<Value, ValueError> {

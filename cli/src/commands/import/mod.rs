@@ -9,7 +9,6 @@ mod write;
 
 use std::fs::File;
 
-use rejoin::core::codec;
 use rejoin::core::crdt::Hold;
 use rejoin::core::row::{Kind, Object};
 use rejoin::{Commit, Error, Node, Space};
@@ -59,7 +58,7 @@ impl Pass<'_> {
 
 impl Record {
     fn row(&self) -> Row {
-        codec::decode(&self.row).expect("this process encoded it")
+        postcard::from_bytes(&self.row).expect("this process encoded it")
     }
 }
 
@@ -174,10 +173,10 @@ async fn write(
     let mut last: Option<Commit<usize>> = None;
     for (index, (path, kind)) in reading.objects.iter().enumerate() {
         let mut writer = Writer::new(space, path, *kind, reading.asked.force && !is_repeat, holds)?;
-        while next.as_ref().is_some_and(|(record, _)| record.object == index) {
+        while next.is_some_and(|(record, _)| record.object == index) {
             let (mut rows, mut bytes) = (Vec::new(), 0);
             while let Some((record, later)) =
-                next.take_if(|(record, _)| record.object == index && rows.len() < ROWS && bytes < BYTES)
+                next.filter(|(record, _)| record.object == index && rows.len() < ROWS && bytes < BYTES)
             {
                 if later.is_none() {
                     bytes += path.len() + record.row.len();

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 
-use rejoin::core::codec;
 use rejoin::core::limits::PAYLOAD_BYTES;
 use rejoin::core::row::{DataError, Kind, Object};
 use rejoin::core::value::{ValueError, encode_element};
@@ -29,6 +28,8 @@ const LIST_ITEMS: u64 = 100_000;
 const POSITION_BYTES: usize = 64;
 /// Room for the stamp of a new record. Each of its fields needs two more bytes.
 const STAMP_BYTES: usize = 32;
+/// Most encoded rows fit in so many bytes.
+const SMALL_BYTES: usize = 256;
 /// The longest name that a text takes for a mark.
 const MARK_NAME_BYTES: usize = 256;
 /// Maximum JSON size of a text or a document, or of an object whose value comes before its kind.
@@ -40,6 +41,8 @@ pub(super) struct Reading<'a> {
     /// Path and kind of each object. Rows belong to the last one.
     pub(super) objects: Vec<(String, Kind)>,
     pub(super) notes: Vec<String>,
+    /// The last object, once a row has shown that its path is valid.
+    object: Option<Object>,
     rows_of_object: u64,
 }
 
@@ -57,7 +60,14 @@ struct Exported {
 
 impl<'a> Reading<'a> {
     pub(super) fn new(asked: &'a Import) -> Result<Self, Mistake> {
-        Ok(Self { asked, spool: Spool::new()?, objects: Vec::new(), notes: Vec::new(), rows_of_object: 0 })
+        Ok(Self {
+            asked,
+            spool: Spool::new()?,
+            objects: Vec::new(),
+            notes: Vec::new(),
+            object: None,
+            rows_of_object: 0,
+        })
     }
 
     /// Reads a file of UTF-8 for one path, or for a whole space.
@@ -108,7 +118,7 @@ impl<'a> Reading<'a> {
 
     fn begin(&mut self, path: &str, kind: Kind) {
         self.objects.push((path.to_owned(), kind));
-        self.rows_of_object = 0;
+        (self.object, self.rows_of_object) = (None, 0);
     }
 
     fn table(&mut self, file: &File, path: &str, has_records: bool, as_text: bool) -> Result<(), Mistake> {
@@ -285,34 +295,55 @@ impl<'a> Reading<'a> {
     }
 
     fn push(&mut self, place: Place, row: &Row) -> Result<(), Mistake> {
+        let encoded = postcard::to_extend(row, Vec::with_capacity(SMALL_BYTES));
         let key = self.checked_key(row).map_err(|error| place.mistake(error))?;
+        if !encoded.as_ref().is_ok_and(|bytes| is_surely_within_limits(row, bytes)) {
+            self.check_value(row).map_err(|error| place.mistake(error))?;
+        }
         self.rows_of_object += 1;
-        Ok(self.spool.push(Record { object: self.objects.len() - 1, key, place, row: codec::encode(row) })?)
+        let row = encoded.map_err(|error| place.mistake(error))?;
+        Ok(self.spool.push(Record { object: self.objects.len() - 1, key, place, row })?)
     }
 
-    /// Checks the limits. Returns bytes that are equal for rows that would replace each other.
-    fn checked_key(&self, row: &Row) -> Result<Vec<u8>, DataError> {
+    /// Returns bytes that are equal for rows that would replace each other.
+    fn checked_key(&mut self, row: &Row) -> Result<Vec<u8>, DataError> {
         let (path, kind) = self.objects.last().expect("an object was begun");
-        let (record, mut room) =
-            (if let Row::Record(_, fields) = row { given(fields) } else { Value::Null }, 0);
-        let (key, value) = match row {
-            Row::Entry(key, value) => (element_of(key)?, value),
-            Row::Record(key, fields) => {
-                room = STAMP_BYTES + 2 * fields.len();
-                (element_of(key)?, &record)
-            }
+        let key = match row {
+            Row::Entry(key, _) | Row::Record(key, _) => element_of(key)?,
             Row::Plain(value) if *kind == Kind::OR_SET => {
-                (encode_element(&value.as_i64().map_or_else(|| value.clone(), Value::Int))?, value)
+                encode_element(&value.as_i64().map_or_else(|| value.clone(), Value::Int))?
             }
-            Row::Plain(value) => (self.rows_of_object.to_be_bytes().to_vec(), value),
-            Row::Logged(place, value) => (place.to_bytes().to_vec(), value),
-            Row::Job { id, value, .. } => (id.clone(), value),
-            Row::Text(_) | Row::Document(..) => (Vec::new(), &Value::Null),
+            Row::Plain(_) => self.rows_of_object.to_be_bytes().to_vec(),
+            Row::Logged(place, _) => place.to_bytes().to_vec(),
+            Row::Job { id, .. } => id.clone(),
+            Row::Text(_) | Row::Document(..) => Vec::new(),
         };
-        Object::new(*kind, path)?.row(&key)?;
-        let bytes = value.encode()?.len() + if *kind == Kind::LIST { POSITION_BYTES } else { room };
-        if bytes > PAYLOAD_BYTES { Err(ValueError::TooLong.into()) } else { Ok(key) }
+        let object = match &mut self.object {
+            Some(object) => object,
+            none => none.insert(Object::new(*kind, path)?),
+        };
+        object.row(&key)?;
+        Ok(key)
     }
+
+    fn check_value(&self, row: &Row) -> Result<(), DataError> {
+        let is_list = self.objects.last().is_some_and(|(_, kind)| *kind == Kind::LIST);
+        let bytes = match row {
+            Row::Record(_, fields) => given(fields).encode()?.len() + STAMP_BYTES + 2 * fields.len(),
+            Row::Entry(_, value) | Row::Plain(value) | Row::Logged(_, value) | Row::Job { value, .. } => {
+                value.encode()?.len() + if is_list { POSITION_BYTES } else { 0 }
+            }
+            Row::Text(_) | Row::Document(..) => 0,
+        };
+        if bytes > PAYLOAD_BYTES { Err(ValueError::TooLong.into()) } else { Ok(()) }
+    }
+}
+
+/// Whether the encoding of a row has already proved its limits. A record nests its fields one level deeper.
+fn is_surely_within_limits(row: &Row, encoded: &[u8]) -> bool {
+    let is_nested = |field: &Field| matches!(field.value, Some(Value::List(_) | Value::Map(_)));
+    encoded.len() < PAYLOAD_BYTES / 4
+        && !matches!(row, Row::Record(_, fields) if fields.iter().any(is_nested))
 }
 
 /// Bytes that are equal for all spellings of a key.

@@ -129,10 +129,10 @@ pub(super) fn check_references(
 fn first_unmet(keys: &mut Spool, holds: &[Hold]) -> Result<(), Mistake> {
     let (mut sorted, mut present) = (keys.sorted()?, None);
     while let Some((Record { object, key, place, row }, _)) = sorted.next()? {
-        if place == BEFORE_ALL {
-            present = Some((object, key));
-        } else if present != Some((object, key)) {
-            let (Hold { field, target, .. }, reference) = (&holds[object], String::from_utf8_lossy(&row));
+        if *place == BEFORE_ALL {
+            present = Some((*object, key.clone()));
+        } else if present.as_ref().is_none_or(|present| (&present.0, &present.1) != (object, key)) {
+            let (Hold { field, target, .. }, reference) = (&holds[*object], String::from_utf8_lossy(row));
             return Err(place.mistake(format!(
                 "the field `{field}` holds records of `{target}`, which has no {reference}; import that record first"
             )));

@@ -26,6 +26,8 @@ pub(super) struct Writer<'a> {
     force: bool,
     /// For a list, by the hash of a value: how often the list had it, and how often the input has so far.
     items: BTreeMap<OnceKey, (u64, u64)>,
+    /// For a map, from its first row on: its view, and whether it was empty. No key comes twice, so none is looked up then.
+    map: Option<(LwwMapView, bool)>,
     pub(super) records: RecordWriter,
 }
 
@@ -45,7 +47,15 @@ impl<'a> Writer<'a> {
         if kind == Kind::LIST {
             space.list(path).values()?.iter().for_each(|value| items.entry(hash(value)).or_default().0 += 1);
         }
-        Ok(Self { space, path, kind, force, items, records: RecordWriter::new(path, force, holds)? })
+        Ok(Self {
+            space,
+            path,
+            kind,
+            force,
+            items,
+            map: None,
+            records: RecordWriter::new(path, force, holds)?,
+        })
     }
 
     /// Writes rows as one transaction, which returns how many of them changed.
@@ -84,12 +94,7 @@ impl<'a> Writer<'a> {
     fn row(&mut self, tx: &mut impl WriteRows<Error = WriteError>, row: Row) -> Result<bool> {
         let path = self.path;
         match row {
-            Row::Entry(key, value) => {
-                let map = LwwMapView::at(path)?;
-                let shows = map.get(tx, key.clone())?.as_ref() == Some(&value)
-                    && map.expires(tx, key.clone())?.is_none();
-                self.unless(shows, || map.put(tx, key, value))
-            }
+            Row::Entry(key, value) => self.entry(tx, key, value),
             Row::Record(key, fields) => self.records.write(tx, &key, fields),
             Row::Logged(place, value) => Ok(LogView::at(path)?.import(tx, place, &value)?),
             Row::Job { id, value, stage, tries, trouble } => {
@@ -101,6 +106,30 @@ impl<'a> Writer<'a> {
                 unreachable!("a text or a document is the only row of its object")
             }
         }
+    }
+
+    fn entry(
+        &mut self,
+        tx: &mut impl WriteRows<Error = WriteError>,
+        key: Value,
+        value: Value,
+    ) -> Result<bool> {
+        let (map, was_empty) = match &mut self.map {
+            Some(known) => known,
+            none => {
+                let map = LwwMapView::at(self.path)?;
+                let is_empty = map.is_empty(tx)?;
+                none.insert((map, is_empty))
+            }
+        };
+        let is_new = *was_empty
+            || self.force
+            || map.get(tx, key.clone())?.as_ref() != Some(&value)
+            || map.expires(tx, key.clone())?.is_some();
+        if is_new {
+            map.put(tx, key, value)?;
+        }
+        Ok(is_new)
     }
 
     fn plain(&self, tx: &mut impl WriteRows<Error = WriteError>, value: Value) -> Result<bool> {
