@@ -231,7 +231,7 @@ mod tests {
     /// An import's commits waited for its next transaction, because the loop needed the lock before it awaited them.
     #[tokio::test]
     async fn a_commit_starts_before_it_is_awaited() {
-        let (started, has_started) = std::sync::mpsc::channel();
+        let (started, has_started) = std::sync::mpsc::sync_channel(1);
         let committer = Committer::Scripted(Arc::new(move |commit| {
             started.send(commit.id).expect("the test listens");
             Ok(())
