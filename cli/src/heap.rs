@@ -6,7 +6,7 @@ use std::process::Command;
 
 const ARENAS: &str = "MALLOC_ARENA_MAX";
 
-/// Replaces this process by one whose threads share so many heaps, unless the user has chosen a number.
+/// Replaces this process by one whose threads share at most `heaps` heaps, unless the user has set a limit.
 ///
 /// glibc gives each thread a heap, and each heap grows to the size of the store's cache once its thread has read many rows.
 /// glibc reads the variable only at the start of a program, and `mallopt` would need unsafe code.

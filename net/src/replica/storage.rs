@@ -150,7 +150,7 @@ impl Committer {
         }
     }
 
-    /// Makes a commit durable, on a thread that may block. It starts at once, also if the result is not awaited yet.
+    /// Makes a commit durable, on a thread that may block. It starts at once, before the result is awaited.
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn commit_on_thread(self, commit: Commit) -> impl Future<Output = Outcome> {
         joined(tokio::task::spawn_blocking(move || {

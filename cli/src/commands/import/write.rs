@@ -26,7 +26,7 @@ pub(super) struct Writer<'a> {
     force: bool,
     /// For a list, by the hash of a value: how often the list had it, and how often the input has so far.
     items: BTreeMap<OnceKey, (u64, u64)>,
-    /// For a map, from its first row on: its view, and whether it was empty. No key comes twice, so none is looked up then.
+    /// The view of a map, and whether it was empty at the first row. An empty map needs no lookups, because no key repeats.
     map: Option<(LwwMapView, bool)>,
     pub(super) records: RecordWriter,
 }

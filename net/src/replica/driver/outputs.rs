@@ -39,7 +39,7 @@ impl Outputs {
             }
             for output in outputs {
                 match output {
-                    Output::Persist(_) => unreachable!("it was taken apart"),
+                    Output::Persist(_) => unreachable!("`poll` returns the commit separately"),
                     Output::Send { session, frame } => {
                         stuck.extend((!self.streams.send_of_engine(session, frame)).then_some(session));
                     }
