@@ -23,11 +23,8 @@ impl Bytes {
     pub(crate) fn join(parts: &[&[u8]]) -> Self {
         let len: usize = parts.iter().map(|part| part.len()).sum();
         let Some(len) = u8::try_from(len).ok().filter(|_| len <= INLINE) else { return Self::share(parts) };
-        let (mut bytes, mut end) = ([0; INLINE], 0);
-        for part in parts {
-            bytes[end..end + part.len()].copy_from_slice(part);
-            end += part.len();
-        }
+        let mut bytes = [0; INLINE];
+        fill(&mut bytes, parts);
         Self::Inline { len, bytes }
     }
 
@@ -40,8 +37,22 @@ impl Bytes {
     fn share(parts: &[&[u8]]) -> Self {
         match parts {
             [whole] => Self::Shared((*whole).into()),
-            _ => Self::Shared(parts.concat().into()),
+            _ => {
+                let len = parts.iter().map(|part| part.len()).sum();
+                let mut all: Arc<[u8]> = core::iter::repeat_n(0, len).collect();
+                fill(Arc::get_mut(&mut all).expect("it is not shared yet"), parts);
+                Self::Shared(all)
+            }
         }
+    }
+}
+
+#[inline]
+fn fill(bytes: &mut [u8], parts: &[&[u8]]) {
+    let mut end = 0;
+    for part in parts {
+        bytes[end..end + part.len()].copy_from_slice(part);
+        end += part.len();
     }
 }
 
