@@ -79,6 +79,27 @@ fn an_import_error_names_its_position_and_writes_nothing() {
     assert_eq!(home.ask("export board/m"), json!({ "a": 2 }));
 }
 
+/// Long cells and small rows each take a shortcut past some checks.
+#[test]
+fn a_row_beyond_a_limit_is_refused_at_its_line() {
+    let home = Home::with_space("board");
+    let cell = |bytes: usize| "ü".repeat(bytes / 2);
+    let tables = [
+        (format!("2,{},\"open", cell(200_000)), "line 3 column 100004: this quote is not closed"),
+        (format!("2,{},b", cell(256 * 1024)), "line 3 column 1: a value encodes to at most"),
+        (format!("2,{},b", "x".repeat(5 << 20)), "line 3 column 4194307: this row is longer than 4 MiB"),
+    ];
+    for (row, words) in tables {
+        home.piped("import board/m - --key id", format!("id,n,o\n1,a,b\n{row}\n")).refused(1, words);
+    }
+    // A record adds one level to the 32 that a cell may have.
+    let nested = |depth: usize| format!("id,n\n1,[]\n2,{}{}\n", "[".repeat(depth), "]".repeat(depth));
+    let import = "import board/t - --kind table --key id";
+    home.piped(import, nested(32)).refused(1, "line 3 column 1: lists and maps nest at most");
+    assert_eq!(home.ask("ls board"), json!([]));
+    assert_eq!(home.piped(import, nested(31)).fine(), "2\n");
+}
+
 /// Leaves out what belongs to the importing device: authors, and the time of a job.
 fn unsigned(mut value: Value) -> Value {
     if let Some(fields) = value.as_object_mut() {
