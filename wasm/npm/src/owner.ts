@@ -170,6 +170,7 @@ export class Owner {
   async #send(guest: Guest, id: string, space: raw.Space): Promise<void> {
     // An earlier tab's writes under this lease may be in memory only. Writes that cannot be stored are rolled back.
     await space.settled().catch(() => {});
+    if (this.#resigned) return;
     guest.wire.send({ kind: "space", kept: [id, space.image(), space.facts()] });
   }
 
@@ -242,6 +243,8 @@ export class Owner {
   }
 
   #tell(space: raw.Space, guests: Iterable<Guest>): void {
+    // The store may be closed by now, and reading it would throw.
+    if (this.#resigned) return;
     const word = { kind: "standing", space: space.id(), name: space.name(), standing: standing(space, this.store.network) } as const;
     for (const guest of guests) if (guest.peer !== undefined) guest.wire.send(word);
   }
