@@ -39,7 +39,8 @@ mod tests {
 
     use super::*;
 
-    const INFLATERS: &[fn(&[u8], &mut [u8]) -> bool] = &[
+    type Inflater = fn(&[u8], &mut [u8]) -> bool;
+    const INFLATERS: &[Inflater] = &[
         with_miniz,
         #[cfg(not(target_family = "wasm"))]
         with_zlib,
