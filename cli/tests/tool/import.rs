@@ -96,6 +96,8 @@ fn a_row_beyond_a_limit_is_refused_at_its_line() {
     let nested = |depth: usize| format!("id,n\n1,[]\n2,{}{}\n", "[".repeat(depth), "]".repeat(depth));
     let import = "import board/t - --kind table --key id";
     home.piped(import, nested(32)).refused(1, "line 3 column 1: lists and maps nest at most");
+    let wide = format!("id,n,o\n1,a,b\n2,{0},{0}\n", cell(140_000));
+    home.piped(import, wide).refused(1, "line 3 column 1: a value encodes to at most");
     assert_eq!(home.ask("ls board"), json!([]));
     assert_eq!(home.piped(import, nested(31)).fine(), "2\n");
 }
