@@ -46,16 +46,3 @@ async fn a_wrong_kind_fails_locally_and_concurrent_kinds_both_survive() {
     ada.close().await.expect("closed");
     bo.close().await.expect("closed");
 }
-
-#[tokio::test]
-async fn clearing_a_set_removes_its_elements_and_no_others() -> rejoin::Result<()> {
-    let node = rejoin::Node::memory_builder().open().await?;
-    let board = node.create("board").await?;
-    let (tags, others) = (board.set::<u32>("tags"), board.set::<u32>("others"));
-    for (set, element) in [(&tags, 1), (&tags, 2), (&others, 1)] {
-        set.insert(element).await?;
-    }
-    tags.clear().await?;
-    assert_eq!((tags.elements()?, others.elements()?), (vec![], vec![1]));
-    Ok(())
-}

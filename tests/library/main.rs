@@ -28,6 +28,7 @@ mod removed;
 mod reopening;
 mod sagas;
 mod services;
+mod sets;
 mod shelf;
 mod sleeping;
 mod tables;

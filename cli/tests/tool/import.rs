@@ -79,7 +79,7 @@ fn an_import_error_names_its_position_and_writes_nothing() {
     assert_eq!(home.ask("export board/m"), json!({ "a": 2 }));
 }
 
-/// Long cells and small rows each take a shortcut past some checks.
+/// An import scans long cells in one step, and skips the size check of small rows. The limits must still hold.
 #[test]
 fn a_row_beyond_a_limit_is_refused_at_its_line() {
     let home = Home::with_space("board");
