@@ -38,8 +38,11 @@ fn other(served: &Served) -> Value {
     peers.as_array().into_iter().flatten().find(|peer| peer["relay"] == false).cloned().unwrap_or_default()
 }
 
+fn root(served: &Served) -> Value {
+    served.home.ask("spaces")[0]["root"].clone()
+}
+
 fn equal(ada: &Served, bo: &Served) {
-    let root = |served: &Served| served.home.ask("spaces")[0]["root"].clone();
     wait_for("equal roots", || root(ada) == root(bo));
 }
 
@@ -161,7 +164,11 @@ fn a_single_sync_goes_on_when_the_connection_becomes_direct() {
     let bo = Home::empty();
     bo.json(&["join", &ticket]);
     internet.slow_down("hub");
-    assert_eq!(internet.run("bo", &bo, "sync board")["root"], ada.home.ask("spaces")[0]["root"]);
+    let before = root(&ada);
+    let proven = internet.run("bo", &bo, "sync board")["root"].clone();
+    // Ada stores her relayed address once she has a peer in sync: before this proof, after it, or not at all.
+    assert!(proven == before || proven == root(&ada), "{proven}");
+    assert!(bo.ask("spaces")[0]["rows"].as_u64() >= Some(101), "the photos and the counter");
     assert_eq!(other(&ada)["relayed"], false);
 }
 
