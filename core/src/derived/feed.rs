@@ -197,7 +197,7 @@ impl Feed {
         let limit = self.oldest + DROPS;
         while self.oldest < limit {
             if self.oldest < self.first {
-                overlay.delete(Table::Feed, self.oldest.to_be_bytes().to_vec());
+                overlay.delete(Table::Feed, &self.oldest.to_be_bytes());
                 self.oldest += 1;
                 continue;
             }
@@ -343,7 +343,7 @@ impl ChangeFeed {
             }
             kept.drop_old(overlay, wall_ms)?;
             feed = feed.filter(|feed| feed.is_on() || feed.oldest < feed.next);
-            overlay.change(Table::Meta, meta_key::FEED.to_vec(), feed.as_ref().map(codec::encode));
+            overlay.change(Table::Meta, meta_key::FEED, feed.as_ref().map(codec::encode).as_deref());
         }
         Ok(FeedUpdate { feed, wanted: self.wanted, was_damaged: self.is_damaged })
     }
@@ -393,7 +393,7 @@ impl ChangeFeed {
                 );
             }
         }
-        records.into_iter().for_each(|(key, value)| overlay.put(Table::Feed, key, value));
+        records.into_iter().for_each(|(key, value)| overlay.put(Table::Feed, &key, &value));
         if feed.bytes > most {
             feed.restart();
             self.is_full = self.merge_start.is_some();

@@ -36,7 +36,7 @@ const STEP: usize = 2048;
 /// Sets the list of indexes, in memory and for the next commit.
 pub(crate) fn set_list<S: Store>(overlay: &mut Overlay<S>, list: Vec<Index>) {
     overlay.indexes.set(list);
-    overlay.change(Table::Meta, meta_key::INDEXES.to_vec(), overlay.indexes.encode());
+    overlay.change(Table::Meta, meta_key::INDEXES, overlay.indexes.encode().as_deref());
 }
 
 /// Visits rows in the order of an index, until the visitor breaks. Returns `false` if the index is missing or incomplete.
@@ -129,7 +129,7 @@ pub(crate) fn build<S: Store>(overlay: &mut Overlay<S>, spec: &IndexSpec) -> Res
         reach = Reach::UpTo(key.as_bytes().to_vec());
         ControlFlow::Break(())
     })?;
-    places.into_iter().for_each(|place| overlay.put(Table::Index, place, Vec::new()));
+    places.into_iter().for_each(|place| overlay.put(Table::Index, &place, &[]));
     list[at].reach = reach;
     set_list(overlay, list);
     overlay.indexes.expiry_version += 1;
@@ -152,7 +152,7 @@ fn drop_step<S: Store>(overlay: &mut Overlay<S>, at: usize) -> Result<(), StoreE
     } else {
         list[at].reach = Reach::Dropped;
     }
-    places.into_iter().for_each(|place| overlay.delete(Table::Index, place));
+    places.into_iter().for_each(|place| overlay.delete(Table::Index, &place));
     set_list(overlay, list);
     Ok(())
 }

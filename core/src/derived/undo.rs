@@ -235,7 +235,7 @@ impl UndoStack {
         }
         let stored = (self.limit > 0)
             .then(|| codec::encode(&StoredStack { limit: self.limit, position: self.position }));
-        overlay.change(Table::Meta, meta_key::UNDO.to_vec(), stored);
+        overlay.change(Table::Meta, meta_key::UNDO, stored.as_deref());
     }
 
     fn set_size(&mut self, number: u64, size: usize) {
@@ -245,13 +245,13 @@ impl UndoStack {
 
     fn put<S: Store>(&mut self, overlay: &mut Overlay<S>, number: u64, bytes: Vec<u8>) {
         self.set_size(number, bytes.len());
-        overlay.put(Table::Undo, number.to_be_bytes().to_vec(), bytes);
+        overlay.put(Table::Undo, &number.to_be_bytes(), &bytes);
     }
 
     fn remove<S: Store>(&mut self, overlay: &mut Overlay<S>, number: u64) {
         if let Some(size) = self.sizes.remove(&number) {
             self.bytes -= size;
-            overlay.delete(Table::Undo, number.to_be_bytes().to_vec());
+            overlay.delete(Table::Undo, &number.to_be_bytes());
         }
     }
 
@@ -275,7 +275,9 @@ pub(crate) fn acts<S: Store>(overlay: &Overlay<S>) -> Result<BTreeMap<u64, Act>,
 /// The changes of the stack that are not durable yet.
 pub(crate) fn unsaved<S: Store>(overlay: &Overlay<S>) -> Vec<Change> {
     let of = |table| {
-        overlay.changed_keys(table, &[], false).map(move |(key, value)| (table, key.clone(), value.clone()))
+        overlay
+            .changed_keys(table, &[], false)
+            .map(move |(key, value)| (table, key.to_vec(), value.map(<[u8]>::to_vec)))
     };
     of(Table::Undo).chain(of(Table::Meta).filter(|(_, key, _)| key == meta_key::UNDO)).collect()
 }

@@ -54,7 +54,7 @@ impl<S: Store> Space<S> {
         let heads = self.heads.take_changes();
         for (replica, head) in &heads {
             let value = head.as_ref().map(|head| head.encode(replica));
-            self.overlay.change(Table::Replicas, replica.as_bytes().to_vec(), value);
+            self.overlay.change(Table::Replicas, replica.as_bytes(), value.as_deref());
         }
         self.write_meta();
         // If a replica's seq has decreased, stored nodes may lie above its new top.
@@ -63,7 +63,7 @@ impl<S: Store> Space<S> {
             .filter(|(id, head)| head.as_ref().map_or(0, |head| head.seq) < self.durable.heads.seq(id));
         let dots = self.overlay.changes().dots.iter().map(|(dot, _)| dot);
         let tree = self.durable.tree.changes(dots.chain(shorter.map(|(id, _)| Dot::new(*id, u64::MAX))));
-        tree.rows().for_each(|(key, value)| self.overlay.change(Table::Tree, key, value));
+        tree.rows().for_each(|(key, value)| self.overlay.change(Table::Tree, &key, value.as_deref()));
         let feed = self.feed.prepare(&mut self.overlay, &mut self.entropy, self.wall_ms)?;
         let merge = self.intake.planned.take_if(|merge| merge.commit == MergeCommit::Shared);
         let mark = self.intake.planned.as_mut().map(|long| {
@@ -93,10 +93,10 @@ impl<S: Store> Space<S> {
             frontier: self.frontier.dots().collect(),
             log: self.log.bounds,
         };
-        self.overlay.put(Table::Meta, meta_key::OWN.to_vec(), codec::encode(&own));
+        self.overlay.put(Table::Meta, meta_key::OWN, &codec::encode(&own));
         if self.commits.is_unformatted {
-            self.overlay.put(Table::Meta, meta_key::FORMAT.to_vec(), codec::encode(&STORE_FORMAT));
-            self.overlay.put(Table::Meta, meta_key::SPACE.to_vec(), self.id.0.to_vec());
+            self.overlay.put(Table::Meta, meta_key::FORMAT, &codec::encode(&STORE_FORMAT));
+            self.overlay.put(Table::Meta, meta_key::SPACE, &self.id.0);
             let indexes = self.overlay.indexes.list().to_vec();
             index::set_list(&mut self.overlay, indexes);
         }

@@ -121,9 +121,9 @@ impl<S: Store> Space<S> {
         // These changes in memory are no deltas, so they are repeated by hand.
         let forks = self.overlay.changed_keys(Table::Forks, &[], false).filter(|(_, value)| value.is_none());
         let (removed, acts): (Vec<_>, _) =
-            (forks.map(|(key, _)| key.clone()).collect(), undo::unsaved(&self.overlay));
+            (forks.map(|(key, _)| key.to_vec()).collect(), undo::unsaved(&self.overlay));
         self.reset_to_durable()?;
-        acts.into_iter().for_each(|(table, key, value)| self.overlay.change(table, key, value));
+        acts.into_iter().for_each(|(table, key, value)| self.overlay.change(table, &key, value.as_deref()));
         removed.into_iter().try_for_each(|key| self.forks.remove_key(&mut self.overlay, key).map(drop))?;
         self.intake.stage.settle_disputes(&self.heads);
         for replica in forked {

@@ -48,7 +48,7 @@ impl ForkLosses {
         kept += name.len() + value.len();
         if kept <= room && overlay.get(Table::Forks, &name)?.is_none() {
             self.bytes = Some(kept);
-            overlay.put(Table::Forks, name, value);
+            overlay.put(Table::Forks, &name, &value);
         }
         Ok(())
     }
@@ -69,7 +69,7 @@ impl ForkLosses {
     ) -> Result<bool, StoreError> {
         let Some(value) = overlay.get(Table::Forks, &name)? else { return Ok(false) };
         self.bytes = self.bytes.map(|bytes| bytes - name.len() - value.len());
-        overlay.delete(Table::Forks, name);
+        overlay.delete(Table::Forks, &name);
         Ok(true)
     }
 

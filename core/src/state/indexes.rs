@@ -263,9 +263,8 @@ impl IndexSet {
     pub(crate) fn update(&mut self, layer: &mut Layer, key: &RowKey, before: &[Entry], after: &[Entry]) {
         for index in self.list.iter().filter(|index| index.covers(key)) {
             let (old, new) = (index.places(key, before), index.places(key, after));
-            old.difference(&new).for_each(|place| layer.change(Table::Index, place.clone(), None));
-            new.difference(&old)
-                .for_each(|place| layer.change(Table::Index, place.clone(), Some(Vec::new())));
+            old.difference(&new).for_each(|place| layer.change(Table::Index, place, None));
+            new.difference(&old).for_each(|place| layer.change(Table::Index, place, Some(&[])));
             self.expiry_version += u64::from(index.spec.is_expiry() && old != new);
         }
     }

@@ -59,7 +59,7 @@ impl Log {
         heads: &mut CurrentHeads,
         delta: &StoredDelta<'_>,
     ) -> Result<(), StoreError> {
-        overlay.put(Table::Log, self.bounds.next.to_be_bytes().to_vec(), delta.encode());
+        overlay.put(Table::Log, &self.bounds.next.to_be_bytes(), &delta.encode());
         self.bounds.next += 1;
         self.bounds.bytes += delta.size() as u64;
         self.trim(overlay, heads, self.limit)
@@ -76,7 +76,7 @@ impl Log {
             let key = self.bounds.first.to_be_bytes();
             let value = overlay.get(Table::Log, &key)?.ok_or_else(malformed)?;
             let Logged { last, stored, .. } = Logged::parse(&key, &value)?;
-            overlay.delete(Table::Log, key.to_vec());
+            overlay.delete(Table::Log, &key);
             self.bounds.first += 1;
             self.bounds.bytes -= stored.size() as u64;
             if let Some(head) = heads.change(last.replica) {
@@ -97,7 +97,7 @@ impl Log {
         let stored =
             StoredDelta { previous, signature, fate, killed: &record.killed, delta: &record.delta.encode() };
         self.bounds.bytes = self.bounds.bytes + stored.size() as u64 - old_size as u64;
-        overlay.put(Table::Log, arrival.to_be_bytes().to_vec(), stored.encode());
+        overlay.put(Table::Log, &arrival.to_be_bytes(), &stored.encode());
     }
 }
 

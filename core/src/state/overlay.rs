@@ -5,7 +5,6 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::ops::Bound;
 
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::{Entry, Payload, RowKey, VisitRows};
@@ -13,6 +12,7 @@ use crate::state::indexes::IndexSet;
 use crate::state::meta::meta_key;
 use crate::state::recent::RecentRows;
 use crate::state::scan::{Seen, both, directed, scan_under};
+use crate::store::changed_keys::KeyChange;
 use crate::store::format::{TryVisit, damaged, decode_dot, decode_row, malformed};
 use crate::store::layer::{DEAD, Layer, Origin, Row, Slot};
 use crate::store::{Changes, Commit, Store, StoreError, Table, Visit};
@@ -149,21 +149,22 @@ impl<S: Store> Overlay<S> {
 
 /// The tables other than rows and dots.
 impl<S: Store> Overlay<S> {
-    pub(crate) fn put(&mut self, table: Table, key: Vec<u8>, value: Vec<u8>) {
+    pub(crate) fn put(&mut self, table: Table, key: &[u8], value: &[u8]) {
         self.open.change(table, key, Some(value));
     }
 
-    pub(crate) fn delete(&mut self, table: Table, key: Vec<u8>) {
+    pub(crate) fn delete(&mut self, table: Table, key: &[u8]) {
         self.open.change(table, key, None);
     }
 
-    pub(crate) fn change(&mut self, table: Table, key: Vec<u8>, value: Option<Vec<u8>>) {
+    pub(crate) fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
         self.open.change(table, key, value);
     }
 
     pub(crate) fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        match self.open.table(table).get(key).or_else(|| self.committing.as_ref()?.table(table).get(key)) {
-            Some(value) => Ok(value.clone()),
+        let layers = [Some(&self.open), self.committing.as_deref()];
+        match layers.into_iter().find_map(|layer| layer?.table(table)?.get(key)) {
+            Some(value) => Ok(value.map(<[u8]>::to_vec)),
             None => self.store.get(table, key),
         }
     }
@@ -174,15 +175,10 @@ impl<S: Store> Overlay<S> {
         table: Table,
         key: &[u8],
         is_descending: bool,
-    ) -> impl Iterator<Item = (&'a Vec<u8>, &'a Option<Vec<u8>>)> + use<'a, S> {
-        let bounds = match is_descending {
-            true => (Bound::Unbounded, Bound::Excluded(key)),
-            false => (Bound::Included(key), Bound::Unbounded),
-        };
+    ) -> impl Iterator<Item = KeyChange<'a>> + use<'a, S> {
         let [open, committing] = [Some(&self.open), self.committing.as_deref()].map(|layer| {
-            let mut range =
-                layer.map(|layer| layer.table(table).range::<[u8], _>(bounds)).unwrap_or_default();
-            core::iter::from_fn(move || if is_descending { range.next_back() } else { range.next() })
+            let mut changes = layer.and_then(|layer| Some(layer.table(table)?.scan(key, is_descending)));
+            core::iter::from_fn(move || changes.as_mut()?.next())
         });
         both(open, committing, is_descending)
     }
@@ -200,7 +196,7 @@ impl<S: Store> Overlay<S> {
         is_descending: bool,
         visit: TryVisit<'_>,
     ) -> Result<(), StoreError> {
-        let compare = |key: &&Vec<u8>, stored: &[u8]| directed(key.as_slice().cmp(stored), is_descending);
+        let compare = |key: &&[u8], stored: &[u8]| directed((*key).cmp(stored), is_descending);
         let memory = self.changed_keys(table, key, is_descending);
         scan_under(self.stored(table, key, is_descending), memory, compare, &mut |seen| match seen {
             Seen::Memory(key, Some(value)) => visit(key, value),

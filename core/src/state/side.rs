@@ -110,10 +110,10 @@ impl SideLog {
         }
         // The host may have stored one more record than it has reported.
         for key in (0..=self.records.len()).filter_map(|number| self.key(number)) {
-            overlay.delete(Table::Meta, key);
+            overlay.delete(Table::Meta, &key);
         }
         let prefix = mark.map(|mark| [meta_key::SIDE, &mark].concat());
-        overlay.change(Table::Meta, meta_key::SIDE.to_vec(), prefix.clone());
+        overlay.change(Table::Meta, meta_key::SIDE, prefix.as_deref());
         self.next_prefix = Some(prefix);
     }
 

@@ -41,14 +41,13 @@ impl Stage {
             usable.insert(dot);
         }
         let value = KeyedEntry { key, entry }.encode();
-        let size = value.len();
-        overlay.put(Table::Stage, dot.to_bytes().to_vec(), value);
-        size
+        overlay.put(Table::Stage, &dot.to_bytes(), &value);
+        value.len()
     }
 
     pub(crate) fn remove<S: Store>(&mut self, overlay: &mut Overlay<S>, dot: &Dot) {
         self.usable.iter_mut().for_each(|usable| usable.remove(dot));
-        overlay.delete(Table::Stage, dot.to_bytes().to_vec());
+        overlay.delete(Table::Stage, &dot.to_bytes());
     }
 
     /// Removes the staged dots from `first` to `last`.

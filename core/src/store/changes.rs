@@ -121,7 +121,7 @@ impl Changes {
     /// The new values of the log.
     pub(crate) fn logged(&self) -> Vec<&[u8]> {
         match self.layer() {
-            Some(layer) => layer.table(Table::Log).values().filter_map(Option::as_deref).collect(),
+            Some(layer) => layer.changes_of(Table::Log).filter_map(|(_, value)| value).collect(),
             None => {
                 self.iter().filter_map(|(table, _, value)| value.filter(|_| table == Table::Log)).collect()
             }
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn a_host_can_add_to_a_commit_of_the_engine() {
         let mut layer = Layer::default();
-        layer.change(Table::Log, vec![1], Some(vec![2]));
+        layer.change(Table::Log, &[1], Some(&[2]));
         let mut changes = Changes::of(Arc::new(layer));
         assert_eq!(changes.iter().count(), 1);
         changes.push(Table::Meta, &[3], None);

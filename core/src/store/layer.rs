@@ -3,7 +3,7 @@
 //! The engine writes into a layer and reads from it, and the commit shares it with the store. So a row is neither
 //! copied nor encoded until a store needs its bytes.
 
-use alloc::collections::BTreeMap;
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::ops::Deref;
 
@@ -13,6 +13,7 @@ use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::stored::{row_bytes, write_row};
 use crate::row::{Entry, Payload, RowKey};
 use crate::store::Table;
+use crate::store::changed_keys::{ChangedKeys, KeyChange};
 use crate::store::dot_map::DotMap;
 use crate::store::order::Position;
 use crate::store::row_map::RowMap;
@@ -91,9 +92,6 @@ pub(crate) const DEAD: u32 = u32::MAX;
 /// The stored size of a dot and a content hash.
 const DOT_BYTES: usize = 24 + 16;
 
-/// New values by key. `None` removes the key.
-pub(crate) type ChangedKeys = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
-
 /// See the module page.
 #[derive(Clone, Default)]
 pub(crate) struct Layer {
@@ -101,7 +99,7 @@ pub(crate) struct Layer {
     /// Changed dots: the number of the row that holds the entry, or [`DEAD`].
     pub(crate) dots: DotMap,
     /// The other tables, by number.
-    plain: [ChangedKeys; Table::ALL.len()],
+    plain: [Option<Box<ChangedKeys>>; Table::ALL.len()],
     /// An upper bound for the stored size of all changes.
     bytes: usize,
 }
@@ -109,22 +107,27 @@ pub(crate) struct Layer {
 impl Layer {
     /// The number of changed keys.
     pub(crate) fn len(&self) -> usize {
-        self.rows.len() + self.dots.len() + self.plain.iter().map(BTreeMap::len).sum::<usize>()
+        self.rows.len() + self.dots.len() + self.plain.iter().flatten().map(|keys| keys.len()).sum::<usize>()
     }
 
     pub(crate) const fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// The changes of a table other than rows and dots.
-    pub(crate) const fn table(&self, table: Table) -> &ChangedKeys {
-        &self.plain[table as usize]
+    /// The changes of a table other than rows and dots, if it has any.
+    pub(crate) fn table(&self, table: Table) -> Option<&ChangedKeys> {
+        self.plain[table as usize].as_deref()
     }
 
-    pub(crate) fn change(&mut self, table: Table, key: Vec<u8>, value: Option<Vec<u8>>) {
+    /// Like [`Layer::table`], by ascending key.
+    pub(crate) fn changes_of(&self, table: Table) -> impl Iterator<Item = KeyChange<'_>> {
+        self.table(table).into_iter().flat_map(|keys| keys.scan(&[], false))
+    }
+
+    pub(crate) fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
         debug_assert!(!matches!(table, Table::Rows | Table::Dots), "rows and dots are typed");
-        self.bytes += key.len() + value.as_ref().map_or(0, Vec::len);
-        self.plain[table as usize].insert(key, value);
+        self.bytes += key.len() + value.map_or(0, <[u8]>::len);
+        self.plain[table as usize].get_or_insert_default().set(key, value);
     }
 
     /// Adds a row where [`RowMap::find`] reported it as missing, and returns its number.
@@ -193,10 +196,7 @@ impl Layer {
                         .inspect(|(hash, key)| super::format::write_dot(hash, key.as_bytes(), &mut value));
                     visit(table, &dot.to_bytes(), location.map(|_| value.as_slice()))
                 })?,
-                _ => self
-                    .table(table)
-                    .iter()
-                    .try_for_each(|(key, value)| visit(table, key, value.as_deref()))?,
+                _ => self.changes_of(table).try_for_each(|(key, value)| visit(table, key, value))?,
             }
         }
         Ok(())

@@ -9,6 +9,7 @@
 //!
 //! Keys sort as bytes. Only the engine interprets them: see docs/format.md.
 
+pub(crate) mod changed_keys;
 mod changes;
 mod dot_map;
 pub(crate) mod format;

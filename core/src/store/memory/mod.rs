@@ -98,10 +98,10 @@ impl MemoryStore {
             }
         });
         for table in Table::ALL {
-            layer.table(table).iter().for_each(|(key, value)| self.change(table, key, value.as_deref()));
+            layer.changes_of(table).for_each(|(key, value)| self.change(table, key, value));
         }
         let mut shared = alloc::vec![None; layer.rows.len()];
-        for key in layer.table(Table::Log).keys() {
+        for (key, _) in layer.changes_of(Table::Log) {
             self.share_delta(key, layer, &mut shared);
         }
         let mut numbers = alloc::vec![0; layer.rows.len()];
