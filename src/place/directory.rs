@@ -28,7 +28,7 @@ use rejoin_net::keys::{Keys, Passphrase};
 use rejoin_net::network::Network;
 use rejoin_net::replica::{Committer, Storage};
 use rejoin_net::store::{
-    FreshStore, OpenOptions, RedbStore, Remains, Writer, lineage, side_file, sync_folder,
+    FreshStore, OpenOptions, RedbStore, Remains, Writer, checksum_file, lineage, side_file, sync_folder,
 };
 
 use super::label::{self, Label};
@@ -194,6 +194,7 @@ impl Directory {
         let path = self.file(space);
         // It exists only after a crash, until the space is opened.
         let _ = fs::remove_file(side_file(&path));
+        let _ = fs::remove_file(checksum_file(&path));
         fs::remove_file(&path).map_err(|error| Error::Io { path, error })?;
         self.label(space).remove();
         Ok(())
@@ -235,6 +236,7 @@ impl Directory {
         private::create_folder(&folder).map_err(cannot)?;
         // After a power cut the file may be back in its place, and is then dropped again.
         fs::rename(self.file(space), folder.join(format!("{space}-{now}.{EXTENSION}"))).map_err(cannot)?;
+        let _ = fs::remove_file(checksum_file(&self.file(space)));
         self.label(space).remove();
         Ok(())
     }

@@ -12,89 +12,24 @@
 //!   snapshot stays readable, because a commit never overwrites its pages.
 //! * **A failed commit has a definite outcome.** Nothing reaches the file after the first failure. The commit can be in
 //!   the file only if its last write was the one that failed. Reopening the file shows whether it is.
-//!
-//! [`Disk`] locks the whole file once, for all databases that are opened on it one after another.
 
-use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind};
-use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
-use redb::{BackendError, StorageBackend};
+use redb::StorageBackend;
 use rejoin_core::store::StoreError;
 
-use super::DirLock;
+use super::checksums::pages;
+use super::disk::{Change, Disk};
 use super::error::io_error;
 
 /// The block size of the buffer, equal to redb's page size.
 const BLOCK_BYTES: u64 = 4096;
 /// The error for a read of a snapshot that was invalidated.
 const GIVEN_UP: &str = "the file was reopened during this read, because a commit failed: read again";
-
-/// The locked file. It is closed explicitly, or when its last backend is dropped.
-#[derive(Debug)]
-pub(super) struct Disk {
-    backend: Box<dyn StorageBackend>,
-    closed: AtomicBool,
-    directory: Mutex<Option<Arc<DirLock>>>,
-}
-
-impl Disk {
-    /// Locks the file. Returns `None` if it is in use.
-    pub(super) fn claim(backend: impl StorageBackend) -> io::Result<Option<Arc<Self>>> {
-        let free = match backend.try_lock_range(Bound::Unbounded, Bound::Unbounded) {
-            Ok(free) => free,
-            // The file system has no locks, so rely on the directory lock.
-            Err(BackendError::Unsupported) => true,
-            Err(error) => return Err(error.into()),
-        };
-        let disk =
-            Self { backend: Box::new(backend), closed: AtomicBool::new(false), directory: Mutex::default() };
-        Ok(free.then(|| Arc::new(disk)))
-    }
-
-    pub(super) fn len(&self) -> io::Result<u64> {
-        self.open()?.len()
-    }
-
-    pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.open()?.read(offset, out)
-    }
-
-    /// Makes the file longer, durably.
-    pub(super) fn extend_to(&self, len: u64) -> io::Result<()> {
-        [Change::SetLen(len), Change::Sync].iter().try_for_each(|change| change.apply(self))
-    }
-
-    /// Closes and unlocks the file. Every later access fails.
-    pub(super) fn close(&self) {
-        if !self.closed.swap(true, Ordering::AcqRel) {
-            // Ignore errors: nothing is buffered, and dropping the file releases the lock.
-            let _ = self.backend.close();
-            self.hold(None);
-        }
-    }
-
-    pub(super) fn hold(&self, lock: Option<Arc<DirLock>>) {
-        *self.directory.lock().unwrap_or_else(PoisonError::into_inner) = lock;
-    }
-
-    fn open(&self) -> io::Result<&dyn StorageBackend> {
-        if self.closed.load(Ordering::Acquire) {
-            return Err(io::Error::other("the store is closed"));
-        }
-        Ok(self.backend.as_ref())
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        self.close();
-    }
-}
 
 /// The buffering backend. Clones share their state: redb holds one, and the store another.
 #[derive(Clone)]
@@ -125,7 +60,7 @@ impl BufferedBackend {
         let mut buffer = self.0.buffer.write().unwrap_or_else(PoisonError::into_inner);
         let log = buffer.as_mut().and_then(|buffer| buffer.log.take()).unwrap_or_default();
         for change in log {
-            if let Err(error) = change.apply(&self.0.disk) {
+            if let Err(error) = self.0.disk.apply(&change) {
                 return Err(self.fail(io_error(&error)));
             }
         }
@@ -168,7 +103,7 @@ impl BufferedBackend {
         let _order = self.0.order.lock().unwrap_or_else(PoisonError::into_inner);
         let is_buffering = self.0.buffer.read().unwrap_or_else(PoisonError::into_inner).is_some();
         if !is_buffering && self.failure().is_none() {
-            match change.apply(&self.0.disk) {
+            match self.0.disk.apply(&change) {
                 Ok(()) => return Ok(()),
                 Err(error) => self.fail(io_error(&error)),
             };
@@ -200,8 +135,15 @@ impl StorageBackend for BufferedBackend {
             Some(buffer) => buffer.read(&self.0.disk, offset, out)?,
             None => self.0.disk.read(offset, out)?,
         }
+        let checked = self.0.disk.checksums().map_or(Ok(()), |checksums| {
+            let is_in_file = |offset| buffer.as_ref().is_none_or(|buffer| buffer.shows_file_at(offset));
+            let mut read = pages(offset, out).filter(|(offset, _)| is_in_file(*offset));
+            read.try_for_each(|(offset, page)| checksums.check(offset, page))
+        });
         // Check after the read: the page may have been overwritten during it.
-        self.in_use()
+        self.in_use()?;
+        // After a failure the file is never marked as closed, so the next opening verifies it.
+        checked.map_err(io::Error::other).inspect_err(|error| drop(self.fail(io_error(error))))
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
@@ -214,24 +156,6 @@ impl StorageBackend for BufferedBackend {
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.change(Change::Write(offset, data.into()))
-    }
-}
-
-/// A file operation of redb.
-enum Change<'a> {
-    Write(u64, Cow<'a, [u8]>),
-    SetLen(u64),
-    Sync,
-}
-
-impl Change<'_> {
-    fn apply(&self, disk: &Disk) -> io::Result<()> {
-        let backend = disk.open()?;
-        match self {
-            Self::Write(offset, data) => backend.write(*offset, data),
-            Self::SetLen(len) => backend.set_len(*len),
-            Self::Sync => backend.sync_data(),
-        }
     }
 }
 
@@ -250,6 +174,10 @@ impl Buffer {
     fn above(disk: &Disk) -> io::Result<Self> {
         let len = disk.len()?;
         Ok(Self { blocks: BTreeMap::new(), len, floor: len, log: None })
+    }
+
+    fn shows_file_at(&self, offset: u64) -> bool {
+        offset < self.floor && !self.blocks.contains_key(&(offset / BLOCK_BYTES))
     }
 
     fn read(&self, disk: &Disk, offset: u64, out: &mut [u8]) -> io::Result<()> {
@@ -376,7 +304,7 @@ mod tests {
                 if let Change::Write(offset, data) = &change && offset + data.len() as u64 > len {
                     continue;
                 }
-                change.apply(&disk).expect("memory");
+                disk.apply(&change).expect("memory");
                 apply(&mut model, &change);
             }
             let untouched = model.clone();

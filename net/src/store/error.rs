@@ -9,6 +9,8 @@ use std::path::PathBuf;
 use rejoin_core::store::StoreError;
 use thiserror::Error;
 
+use super::checksums::ChangedPage;
+
 /// The reason why a store was not opened. The file is unchanged, except after [`OpenError::Unready`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum OpenError {
@@ -158,6 +160,7 @@ pub(super) fn failed(error: impl Into<redb::Error>) -> StoreError {
 pub(crate) fn io_error(error: &io::Error) -> StoreError {
     let words = error.to_string();
     match error.kind() {
+        _ if error.get_ref().is_some_and(|cause| cause.is::<ChangedPage>()) => StoreError::Damaged(words),
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded | ErrorKind::FileTooLarge => {
             StoreError::Full(words)
         }

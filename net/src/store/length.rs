@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 use super::OpenOptions;
 
 /// A file is one page of header, and then the pages of redb.
-const PAGE_BYTES: u64 = 4096;
+pub(super) const PAGE_BYTES: u64 = 4096;
 
 /// Opening rounds up such a length. A shorter file gains little, and redb grows a longer one in regions of 4 GiB.
 const ROUNDED_BYTES: RangeInclusive<u64> = 8 << 20..=4 << 30;

@@ -16,14 +16,16 @@
 //! reads the whole file and verifies every page's checksum. A disk that ignores fsync can lose the newest commits, or
 //! in the worst case the file.
 //!
-//! **Damage** that is detected becomes an error, never a panic or data. redb verifies its checksums only on opening:
-//! always after a crash, and otherwise for files up to [`OpenOptions::verify_bytes`]. Larger files rely on the engine's
+//! **Damage** that is detected becomes an error, never a panic or data. After a crash, opening verifies the whole
+//! file. Up to [`OpenOptions::verify_bytes`], each page is also checked when it is read. Larger files rely on the engine's
 //! hash of each entry, which does not cover recent deltas or the store's own record. Without verification, 34 of 400
 //! single-bit flips were read back undetected. redb's panics are caught, which needs `panic = "unwind"`.
 //!
 //! **A full disk** makes a commit fail. Reads continue, and a later commit succeeds once there is room. See [`Writer`].
 
 mod buffered_backend;
+mod checksums;
+mod disk;
 mod error;
 mod fresh;
 mod handle;
@@ -50,6 +52,7 @@ use std::sync::Arc;
 use redb::StorageBackend;
 use rejoin_core::store::{Commit, Store, StoreError, Table, Visit};
 
+pub use checksums::checksum_file;
 pub use error::{LockError, OpenError, panics_are_caught};
 pub use fresh::FreshStore;
 pub use handle::HostChange;
@@ -63,6 +66,7 @@ pub use writer::Writer;
 
 pub(crate) use error::io_error;
 
+use disk::Disk;
 use handle::{Handle, Tables};
 use side::SideFile;
 use writer::Shared;
@@ -76,8 +80,9 @@ pub struct OpenOptions {
     /// Size of the page cache in bytes, for reads and writes together. A larger cache saves disk reads. A commit larger
     /// than half of the cache is written in pieces.
     pub cache_bytes: usize,
-    /// Every opening verifies the checksums of all used pages if the file has at most this many bytes.
+    /// If the file has at most this many bytes, no page is used before it was compared with a checksum.
     ///
+    /// Opening verifies all used pages, unless the last closing left a valid [checksum file](checksum_file).
     /// A larger value finds more damage early, and a smaller one opens large stores faster. After a crash, checksums
     /// are always verified. Measured on two cores with the file in memory: 0.3 ms without verification, 20 ms for 129
     /// MB and 275 ms for 516 MB; after a crash, 128 ms and 701 ms.
@@ -106,13 +111,15 @@ impl RedbStore {
     /// Opens or creates the store at a path. The snapshot includes all durable commits.
     pub fn open(path: &Path, options: &OpenOptions) -> Result<(Self, Writer), OpenError> {
         let place = path.display().to_string();
+        let on = |disk: Arc<Disk>, may_upgrade| {
+            disk.keep_checksums(path, options.verify_bytes);
+            Self::on(Shared::open(disk, options, &place, may_upgrade)?, &place)
+        };
         let (mut store, writer) = match std::fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                open::create(path, |disk| Self::on(Shared::open(disk, options, &place, false)?, &place))
+                open::create(path, |disk| on(disk, false))
             }
-            _ => {
-                Self::on(Shared::open(open::claim(path)?, options, &place, upgrade::has_room(path))?, &place)
-            }
+            _ => on(open::claim(path)?, upgrade::has_room(path)),
         }?;
         store
             .take_side_file(&writer, SideFile::of(path))

@@ -14,21 +14,17 @@ use redb::{Database, DatabaseError, ReadTransaction, ReadableDatabase, StorageBa
 use rejoin_core::codec;
 use rejoin_core::store::{StoreError, Table};
 
-use super::buffered_backend::{BufferedBackend, Disk};
+use super::buffered_backend::BufferedBackend;
+use super::checksums::Checksums;
+use super::disk::{Disk, HEADER_BYTES, IN_USE, MAGIC};
 use super::error::{OpenError, failed, guard, io_error};
 use super::handle::{Handle, Tables};
 use super::layout::{COUNT, Definition, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, STORE};
 use super::place::{beside, owners_file, put_in_place};
 use super::{FORMAT, OpenOptions};
 
-/// The first bytes of every redb file.
-pub(super) const MAGIC: &[u8; 9] = b"redb\x1a\x0a\xa9\x0d\x0a";
-/// A flag in the byte after the magic. It is set while the file is open for writing.
-pub(super) const IN_USE: u8 = 2;
 /// The offsets of the two commit slots. Each starts with its file format.
 const SLOTS: [usize; 2] = [64, 192];
-/// The end of the second slot.
-const HEADER_BYTES: usize = 320;
 /// The file format of redb 3 and 4.
 const REDB_FORMAT: u8 = 3;
 
@@ -141,15 +137,40 @@ impl Opening {
 
 /// Inspects a disk without writing to it.
 pub(super) fn look(disk: &Arc<Disk>, options: &OpenOptions, place: &str) -> Result<Opening, OpenError> {
+    let (is_clean, checksums) = (look_at_header(disk, place)?, disk.checksums());
+    // If this fails, redb's own verification decides. A changed page may hold all its data still.
+    if is_clean
+        && checksums.is_some_and(Checksums::are_complete)
+        && let Ok(opening) = look_again(disk, options, place)
+    {
+        return Ok(opening);
+    }
+    checksums.inspect(|checksums| checksums.forget());
+    // By itself, redb verifies after a crash only if there was a commit since the last closing.
+    let verifies = !is_clean || disk.len().is_ok_and(|len| len <= options.verify_bytes);
+    let opening = open_database(disk, options, place, verifies)?;
+    checksums.filter(|_| verifies).inspect(|checksums| checksums.complete());
+    Ok(Opening { closed: is_clean, ..opening })
+}
+
+/// Like [`look`] for a closed file, without verifying the whole file.
+pub(super) fn look_again(disk: &Arc<Disk>, options: &OpenOptions, place: &str) -> Result<Opening, OpenError> {
+    open_database(disk, options, place, false)
+}
+
+fn open_database(
+    disk: &Arc<Disk>,
+    options: &OpenOptions,
+    place: &str,
+    verifies: bool,
+) -> Result<Opening, OpenError> {
     let no_access =
         |error: io::Error| OpenError::NoAccess { place: place.to_owned(), why: error.to_string() };
-    let is_clean = look_at_header(disk, place)?;
     let len = disk.len().map_err(no_access)?;
     let buffered = BufferedBackend::buffering(disk).map_err(no_access)?;
     let mut builder = Database::builder();
     builder.set_cache_size(options.cache_bytes);
-    // After a crash, redb verifies every checksum anyway.
-    builder.set_check_integrity_on_open(is_clean && len <= options.verify_bytes);
+    builder.set_check_integrity_on_open(verifies);
     let passed = buffered.clone();
     let opened = guard(|| -> Result<_, redb::Error> { Ok(builder.create_with_backend(passed)) });
     let opened = opened.map_err(|error| damaged(error, place))?;
@@ -158,7 +179,7 @@ pub(super) fn look(disk: &Arc<Disk>, options: &OpenOptions, place: &str) -> Resu
         0 => (None, false),
         _ => recognise(&mut handle, place).map(|(count, missing)| (Some(count), missing))?,
     };
-    Ok(Opening { handle, count, missing, closed: is_clean })
+    Ok(Opening { handle, count, missing, closed: true })
 }
 
 /// Checks the header, and returns whether the file was closed cleanly.

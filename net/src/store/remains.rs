@@ -15,9 +15,9 @@ use std::sync::{Mutex, PoisonError};
 use redb::{BackendError, ConcurrencyMode, ReadOnlyDatabase, ReadableDatabase, StorageBackend};
 use rejoin_core::store::{Store, StoreError, Table, Visit};
 
+use super::disk::{IN_USE, MAGIC};
 use super::error::{OpenError, guard};
 use super::layout::{Bytes, Definition, HOST, Layout};
-use super::open::{IN_USE, MAGIC};
 use super::table::TableReader;
 
 type ReadTable = TableReader<redb::ReadOnlyTable<Bytes, Bytes>>;

@@ -12,7 +12,8 @@ use redb::WriteTransaction;
 use rejoin_core::store::{StoreError, Table, WriteStore};
 use tracing::{info, warn};
 
-use super::buffered_backend::{BufferedBackend, Disk};
+use super::buffered_backend::BufferedBackend;
+use super::disk::Disk;
 use super::error::{OpenError, failed};
 use super::handle::{Handle, create_tables};
 use super::layout::{Layout, META};

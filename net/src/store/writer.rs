@@ -14,7 +14,7 @@ use redb::ReadableDatabase;
 use rejoin_core::engine::SideRecord;
 use rejoin_core::store::{Commit, Merged, StoreError};
 
-use super::buffered_backend::Disk;
+use super::disk::Disk;
 use super::error::{OpenError, closed, io_error};
 use super::handle::{Handle, HostChange, Tables};
 use super::layout::{HOST, Layout};
@@ -135,7 +135,7 @@ impl Shared {
             drop(opening);
             // redb takes the length as it finds it. Without the room, the store works as well.
             let _ = disk.extend_to(bytes);
-            opening = open::look(&disk, &OpenOptions { verify_bytes: 0, ..options.clone() }, place)?;
+            opening = open::look_again(&disk, options, place)?;
         }
         let handle = Arc::new(opening.finish(place)?);
         let current = Current { state: State::Ready(handle), unshown: false, pin: None, retired: Vec::new() };

@@ -1,6 +1,7 @@
 //! The disk store behaves like the in-memory store, even when its disk fails.
 
 mod backup;
+mod checksums;
 mod conformance;
 mod crash;
 mod damage;

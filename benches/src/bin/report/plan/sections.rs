@@ -355,9 +355,7 @@ fn keep() -> Section {
                 metric("saved", "saved B per row", Less, Figure(30.0)).why(SAVED_WHY),
                 metric("file", "file B per row", Less, Goal::None).of(FILE),
                 metric("save ms", "save ms", Less, Goal::None),
-                metric("load ms", "load and first get ms", Less, Figure(5.0)).of(FILE).why(
-                    "opening reads a file of up to 256 MiB completely to verify its checksums; larger files open at once",
-                ),
+                metric("load ms", "load and first get ms", Less, Figure(5.0)).of(FILE),
                 metric("heap after opening", "heap B per row, just opened", Less, Goal::None).of(FILE),
             ],
         }],

@@ -1,0 +1,127 @@
+//! The file of a store. It is locked once, for all databases that are opened on it one after another.
+
+use std::borrow::Cow;
+use std::io;
+use std::ops::Bound;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use redb::{BackendError, StorageBackend};
+
+use super::checksums::Checksums;
+use super::place::DirLock;
+
+/// The first bytes of every redb file.
+pub(super) const MAGIC: &[u8; 9] = b"redb\x1a\x0a\xa9\x0d\x0a";
+/// A flag in the byte after the magic. It is set while the file is open for writing.
+pub(super) const IN_USE: u8 = 2;
+/// The end of the header's second commit slot.
+pub(super) const HEADER_BYTES: usize = 320;
+
+/// The locked file. It is closed explicitly, or when its last backend is dropped.
+#[derive(Debug)]
+pub(super) struct Disk {
+    backend: Box<dyn StorageBackend>,
+    closed: AtomicBool,
+    directory: Mutex<Option<Arc<DirLock>>>,
+    checksums: OnceLock<Checksums>,
+}
+
+/// A file operation of redb.
+pub(super) enum Change<'a> {
+    Write(u64, Cow<'a, [u8]>),
+    SetLen(u64),
+    Sync,
+}
+
+impl Disk {
+    /// Locks the file. Returns `None` if it is in use.
+    pub(super) fn claim(backend: impl StorageBackend) -> io::Result<Option<Arc<Self>>> {
+        let free = match backend.try_lock_range(Bound::Unbounded, Bound::Unbounded) {
+            Ok(free) => free,
+            // The file system has no locks, so rely on the directory lock.
+            Err(BackendError::Unsupported) => true,
+            Err(error) => return Err(error.into()),
+        };
+        let (closed, directory, checksums) = Default::default();
+        let disk = Self { backend: Box::new(backend), closed, directory, checksums };
+        Ok(free.then(|| Arc::new(disk)))
+    }
+
+    /// Keeps checksums of the pages below `end`, next to the file's final path. Call it before the first opening.
+    pub(super) fn keep_checksums(&self, path: &Path, end: u64) {
+        self.checksums.get_or_init(|| Checksums::load(path, end, self.closed_header().as_deref()));
+    }
+
+    pub(super) fn checksums(&self) -> Option<&Checksums> {
+        self.checksums.get()
+    }
+
+    /// The header, if it marks the file as closed.
+    fn closed_header(&self) -> Option<Vec<u8>> {
+        let mut header = vec![0; HEADER_BYTES];
+        self.backend.read(0, &mut header).ok()?;
+        (header[MAGIC.len()] & IN_USE == 0).then_some(header)
+    }
+
+    pub(super) fn len(&self) -> io::Result<u64> {
+        self.open()?.len()
+    }
+
+    /// Reads without comparing checksums.
+    pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+        self.open()?.read(offset, out)
+    }
+
+    pub(super) fn apply(&self, change: &Change<'_>) -> io::Result<()> {
+        let backend = self.open()?;
+        let done = match change {
+            Change::Write(offset, data) => backend.write(*offset, data),
+            Change::SetLen(len) => backend.set_len(*len),
+            Change::Sync => backend.sync_data(),
+        };
+        match (self.checksums(), change) {
+            // The contents of the file are uncertain now.
+            (Some(checksums), _) if done.is_err() => checksums.forget(),
+            (Some(checksums), Change::Write(offset, data)) => checksums.note(*offset, data),
+            (Some(checksums), Change::SetLen(len)) => checksums.truncate(*len),
+            _ => {}
+        }
+        done
+    }
+
+    /// Makes the file longer, durably.
+    pub(super) fn extend_to(&self, len: u64) -> io::Result<()> {
+        [Change::SetLen(len), Change::Sync].iter().try_for_each(|change| self.apply(change))
+    }
+
+    /// Closes and unlocks the file. Every later access fails.
+    pub(super) fn close(&self) {
+        if !self.closed.swap(true, Ordering::AcqRel) {
+            if let Some(checksums) = self.checksums() {
+                checksums.save(self.closed_header().as_deref());
+            }
+            // Ignore errors: nothing is buffered, and dropping the file releases the lock.
+            let _ = self.backend.close();
+            self.hold(None);
+        }
+    }
+
+    pub(super) fn hold(&self, lock: Option<Arc<DirLock>>) {
+        *self.directory.lock().unwrap_or_else(PoisonError::into_inner) = lock;
+    }
+
+    fn open(&self) -> io::Result<&dyn StorageBackend> {
+        if self.closed.load(Ordering::Acquire) {
+            return Err(io::Error::other("the store is closed"));
+        }
+        Ok(self.backend.as_ref())
+    }
+}
+
+impl Drop for Disk {
+    fn drop(&mut self) {
+        self.close();
+    }
+}

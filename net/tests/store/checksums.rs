@@ -1,0 +1,145 @@
+//! A large store opens without reading all its pages. Damage is still never read as data.
+
+use std::fs::{self, File};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use rejoin_core::store::{Commit, Store, StoreError, Table};
+use rejoin_net::store::{OpenError, OpenOptions, RedbStore, Writer, checksum_file};
+use tempfile::TempDir;
+
+use crate::random::Random;
+
+/// Enough values for a file of more than 4 MiB.
+const VALUES: u8 = 80;
+/// The offset of the time of the last verification in a checksum file.
+const VERIFIED_AT: usize = 1 + 8 + 16 + 320;
+
+fn value(key: u8) -> Vec<u8> {
+    Random(u64::from(key) + 1).bytes(60_000)
+}
+
+fn open(path: &Path) -> Result<(RedbStore, Writer), OpenError> {
+    RedbStore::open(path, &OpenOptions::default())
+}
+
+/// Opens a store, adds values, and closes it.
+fn add(path: &Path, keys: impl Iterator<Item = u8>) {
+    let (store, writer) = open(path).unwrap();
+    let changes = keys.map(|key| (Table::Stage, vec![key], Some(value(key))));
+    writer.commit(&Commit::new(0, changes.collect())).unwrap();
+    store.close().unwrap();
+}
+
+fn large_store() -> (TempDir, PathBuf) {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("store");
+    add(&path, 0..VALUES);
+    (folder, path)
+}
+
+/// Changes a file as a failing disk does: its time of modification stays.
+fn decay(path: &Path, change: impl FnOnce(&mut Vec<u8>)) {
+    let (modified, mut bytes) = (fs::metadata(path).unwrap().modified().unwrap(), fs::read(path).unwrap());
+    change(&mut bytes);
+    fs::write(path, bytes).unwrap();
+    File::options().write(true).open(path).unwrap().set_modified(modified).unwrap();
+}
+
+/// Flips a bit in each copy of a value. Compaction may have left an unused one behind.
+fn damage(path: &Path, key: u8) {
+    let part = &value(key)[30_000..30_008];
+    decay(path, |bytes| {
+        let copies: Vec<_> = (0..bytes.len() - 8)
+            .filter(|at| bytes[*at] == part[0] && bytes[*at..].starts_with(part))
+            .collect();
+        assert!(!copies.is_empty());
+        copies.into_iter().for_each(|at| bytes[at] ^= 1);
+    });
+}
+
+fn assert_refused(path: &Path, why: &str) {
+    assert!(matches!(open(path), Err(OpenError::Damaged { .. })), "{why}");
+}
+
+#[test]
+fn a_damaged_page_fails_its_read_and_the_next_opening() {
+    // The pages of the first value keep their checksums through a second session, which writes the last value.
+    for key in [0, VALUES] {
+        let (_folder, path) = large_store();
+        add(&path, [VALUES].into_iter());
+        damage(&path, key);
+        let (store, _) = open(&path).expect("the opening does not read that page");
+        assert_eq!(store.get(Table::Stage, &[7]).unwrap(), Some(value(7)));
+        let read = store.get(Table::Stage, &[key]).map(drop);
+        assert!(matches!(read, Err(StoreError::Damaged(_))), "{read:?}");
+        let _ = store.close();
+        assert_refused(&path, "the damage is not forgotten");
+    }
+}
+
+#[test]
+fn a_store_without_checksums_gets_them_when_it_is_verified() {
+    let (_folder, path) = large_store();
+    fs::remove_file(checksum_file(&path)).unwrap();
+    open(&path).unwrap().0.close().unwrap();
+    damage(&path, 3);
+    let (store, _) = open(&path).expect("the opening does not read that page");
+    assert!(matches!(store.get(Table::Stage, &[3]), Err(StoreError::Damaged(_))));
+}
+
+#[test]
+fn rewritten_pages_are_no_damage() {
+    let (_folder, path) = large_store();
+    for round in 0..4 {
+        add(&path, (round..VALUES).step_by(3));
+        let (store, _) = open(&path).unwrap();
+        assert!((0..VALUES).all(|key| store.get(Table::Stage, &[key]).unwrap() == Some(value(key))));
+        store.close().unwrap();
+    }
+}
+
+#[test]
+fn the_whole_file_is_verified_unless_its_checksums_are_valid() {
+    type Spoil = fn(&Path);
+    let cases: [(&str, Spoil); 5] = [
+        ("missing", |path| fs::remove_file(checksum_file(path)).unwrap()),
+        ("truncated", |path| decay(&checksum_file(path), |bytes| bytes.truncate(bytes.len() - 8))),
+        ("damaged", |path| decay(&checksum_file(path), |bytes| bytes[VERIFIED_AT + 8] ^= 1)),
+        ("eight days old", |path| decay(&checksum_file(path), |bytes| age(bytes, 8))),
+        ("another program wrote to the store", |path| {
+            let later = fs::metadata(path).unwrap().modified().unwrap() + Duration::from_secs(2);
+            File::options().write(true).open(path).unwrap().set_modified(later).unwrap();
+        }),
+    ];
+    for (why, spoil) in cases {
+        let (_folder, path) = large_store();
+        damage(&path, 3);
+        spoil(&path);
+        assert_refused(&path, why);
+    }
+    let (_folder, path) = large_store();
+    damage(&path, 3);
+    decay(&checksum_file(&path), |bytes| age(bytes, 6));
+    assert!(open(&path).is_ok(), "six days old");
+}
+
+/// Moves the last verification into the past.
+fn age(bytes: &mut [u8], days: u64) {
+    let time: &mut [u8; 8] = bytes[VERIFIED_AT..].first_chunk_mut().unwrap();
+    *time = (u64::from_le_bytes(*time) - days * 24 * 60 * 60).to_le_bytes();
+    let (body, crc) = bytes.split_last_chunk_mut().unwrap();
+    *crc = crc32fast::hash(body).to_le_bytes();
+}
+
+/// Regression: if the crashed process had only read, the next opening verified nothing, even in a small file.
+#[test]
+fn a_store_that_was_not_closed_is_verified() {
+    let (_folder, path) = large_store();
+    let saved = fs::read(checksum_file(&path)).unwrap();
+    open(&path).unwrap().0.leave_open();
+    // A crash leaves the checksums of the last closing behind.
+    fs::write(checksum_file(&path), saved).unwrap();
+    damage(&path, 3);
+    assert_refused(&path, "after a crash");
+}
