@@ -22,8 +22,8 @@ pub(super) fn rounded_up(bytes: u64) -> Option<u64> {
     ROUNDED_BYTES.contains(&bytes).then(|| (pages() + 1) * PAGE_BYTES).filter(|rounded| *rounded > bytes)
 }
 
-/// Returns whether a file has grown enough to be compacted. The opening must have verified it, because moved pages get new
-/// checksums.
+/// Returns whether a file has grown enough to be compacted. Its pages must be checked when they are read, because
+/// redb gives moved pages new checksums.
 pub(super) fn needs_compaction(opened_bytes: u64, bytes: u64, options: &OpenOptions) -> bool {
     opened_bytes <= options.verify_bytes && COMPACTED_BYTES.contains(&bytes) && bytes / 2 >= opened_bytes
 }
