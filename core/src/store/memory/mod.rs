@@ -105,9 +105,10 @@ impl MemoryStore {
             self.share_delta(key, layer, &mut shared);
         }
         let mut numbers = alloc::vec![0; layer.rows.len()];
-        for row in layer.rows.numbers() {
+        // In the order of writing. The records of consecutive dots then lie together, and the hash tree reads them so.
+        for (shared, row) in shared.into_iter().zip(0..) {
             let key = layer.rows.key(row).as_bytes();
-            let record = match (shared[row as usize].take(), &layer.rows[row].row) {
+            let record = match (shared, &layer.rows[row].row) {
                 (Some(record), _) => record,
                 (None, Row::One(entry)) => self.records.pack(key, &[entry.stored()]),
                 (None, Row::Many(all)) => {
