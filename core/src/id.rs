@@ -85,6 +85,7 @@ pub(crate) fn hash_written(domain: &[u8], room: usize, write: impl FnOnce(&mut V
 }
 
 /// The first `N` bytes of a hash.
+#[inline]
 pub(crate) fn cut<const N: usize>(hash: &[u8]) -> [u8; N] {
     let mut out = [0; N];
     out.copy_from_slice(&hash[..N]);

@@ -177,7 +177,9 @@ impl<S: Store> Space<S> {
         changes.clear();
         for number in staged.numbers().filter(|number| !staged[*number].is_dropped) {
             let (key, payload) = (staged.key(number), &staged[number].payload);
-            let (loaded, row) = (self.overlay.changes().rows.len(), self.overlay.load(key)?);
+            let rows = &self.overlay.changes().rows;
+            let (loaded, next) = (rows.len(), changes.last().and_then(|(_, row)| rows.after(*row, key)));
+            let row = next.map_or_else(|| self.overlay.load(key), Ok)?;
             if let Some(payload) = payload {
                 size.puts += 1;
                 size.bytes += key.as_bytes().len() + payload.len() + PUT_BYTES;

@@ -7,6 +7,8 @@ use core::cmp::Ordering;
 use core::hash::{Hash, Hasher};
 use core::ops::Deref;
 
+use crate::id::cut;
+
 /// Holds a path of eight bytes and a UUID as text. The whole type then has 48 bytes.
 const INLINE: usize = 46;
 
@@ -26,6 +28,17 @@ impl Bytes {
         let mut bytes = [0; INLINE];
         fill(&mut bytes, parts);
         Self::Inline { len, bytes }
+    }
+
+    /// A faster `other.starts_with(self)`. A short prefix needs no call.
+    #[inline]
+    pub(crate) fn is_prefix_of(&self, other: &[u8]) -> bool {
+        match (self, other.first_chunk()) {
+            (Self::Inline { len: len @ ..8, bytes }, Some(start)) => {
+                u64::from_le_bytes(*start) & !(!0 << (8 * len)) == u64::from_le_bytes(cut(bytes))
+            }
+            _ => other.starts_with(self),
+        }
     }
 
     /// Not inlined, so that the usual comparisons can be.
@@ -131,6 +144,14 @@ mod tests {
             let joined = Bytes::join(&[front, back]);
             assert_eq!(*joined, all[..len]);
             assert!(joined == Bytes::Shared(all[..len].into()) && joined < Bytes::from(&all[..=len]));
+            assert!(joined.is_prefix_of(&all) && joined.is_prefix_of(&joined));
+            for changed in 0..all.len() {
+                let mut other = all.clone();
+                other[changed] = 0;
+                assert_eq!(joined.is_prefix_of(&other), changed >= len);
+                assert_eq!(joined.is_prefix_of(&all[..changed]), changed >= len);
+                assert_eq!(joined == Bytes::from(&other[..len]), changed >= len);
+            }
             assert_eq!(matches!(joined, Bytes::Inline { .. }), len <= INLINE);
         }
         assert_eq!(size_of::<Option<Bytes>>(), 48);

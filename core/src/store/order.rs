@@ -190,10 +190,10 @@ const HEAD: u64 = !0 << 32;
 
 impl Node {
     fn search(&self, key: &[u8], is_uncached: bool, key_of: KeyOf<'_, '_>) -> Result<usize, usize> {
-        let Some(rest) = key.strip_prefix(&*self.prefix) else {
+        if !self.prefix.is_prefix_of(key) {
             return Err(if *key < *self.prefix { 0 } else { self.cells.len() });
-        };
-        let head = head(rest);
+        }
+        let head = head(&key[self.prefix.len()..]);
         let first = if is_uncached {
             count_below(&self.cells, head)
         } else {

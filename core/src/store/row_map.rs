@@ -42,6 +42,12 @@ impl<V> RowMap<V> {
         self.rows.last().filter(|row| row.0 == *key).and_then(|_| u32::try_from(self.rows.len() - 1).ok())
     }
 
+    /// The number after `previous`, if that row has this key. Transactions often repeat the rows of an earlier one.
+    #[inline]
+    pub(crate) fn after(&self, previous: u32, key: &RowKey) -> Option<u32> {
+        self.rows.get(previous as usize + 1).filter(|row| row.0 == *key).map(|_| previous + 1)
+    }
+
     /// Searches a small map without its index. `None` for a larger map.
     #[inline]
     fn find_in_few(&self, key: &RowKey) -> Option<Option<u32>> {
