@@ -26,13 +26,14 @@ enum Said {
 
 #[derive(Clone)]
 struct Post {
-    said: mpsc::Sender<Said>,
+    said: mpsc::UnboundedSender<Said>,
     kept: Arc<Mutex<Vec<Kept>>>,
 }
 
 impl Post {
     fn say(&self, said: Said) {
-        assert!(self.said.try_send(said).is_ok(), "there is room for all of this test");
+        // At the end of a test, the runtime may drop the receiver before the links that still send.
+        let _ = self.said.send(said);
     }
 }
 
@@ -77,7 +78,7 @@ pub(crate) struct Page {
 impl Page {
     pub(crate) async fn open() -> Self {
         let keys = Keys::of(random().expect("random bytes"), [0; 16]);
-        let (post, mut said) = mpsc::channel(100_000);
+        let (post, mut said) = mpsc::unbounded_channel();
         let kept: Arc<Mutex<Vec<Kept>>> = Arc::default();
         let post = Post { said: post, kept: kept.clone() };
         let (network, bridge) = Bridge::join(keys.peer(), post.clone());
