@@ -37,6 +37,7 @@ mod text_forms;
 mod texts;
 mod traces;
 #[cfg(feature = "document")]
+mod turns;
 mod typing;
 mod undo;
 mod unreadable;

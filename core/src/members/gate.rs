@@ -155,6 +155,7 @@ pub struct Gate {
     /// The device that this peer proved on an earlier stream.
     known: Option<DeviceKey>,
     peer: Option<Pass>,
+    is_peer_invited: bool,
     /// Whether the peer was asked for its chain or its identity. It is asked only once.
     asked: bool,
     /// For an initiator: whether the comparison of records has started, and whether it has finished.
@@ -185,6 +186,7 @@ impl Gate {
             key: None,
             known,
             peer: None,
+            is_peer_invited: false,
             asked: false,
             compared: (false, false),
             owed: Vec::new(),
@@ -211,6 +213,11 @@ impl Gate {
     /// The device at the other end, once that is proven.
     pub fn device(&self) -> Option<DeviceKey> {
         self.peer.map(|peer| peer.device).or(self.known)
+    }
+
+    /// Whether the initiator has shown an invitation, valid or not. Such a peer cannot admit this device.
+    pub fn is_peer_invited(&self) -> bool {
+        self.is_peer_invited
     }
 
     /// The first steps of an initiator. A responder has none.
@@ -383,6 +390,7 @@ impl Gate {
 
     fn on_open(&mut self, here: &mut Here<'_>, open: Open) -> Result<Vec<Step>, Refusal> {
         let Open { key, space, version, pass, invited } = open;
+        self.is_peer_invited = invited.is_some();
         if version != VERSION {
             return Err(Refusal::Version);
         }

@@ -225,23 +225,31 @@ impl Streams {
 
     /// Sends a refusal to the peer of a closed space, and ends the stream.
     pub(super) fn refuse(&mut self, session: SessionId, why: Refusal) {
-        let Some(&Link { peer, role, .. }) = self.links.get(&session) else { return };
+        let Some(peer) = self.peer(session) else { return };
         let removed = self.gates.get(&session).and_then(Gate::device).filter(|_| why == Refusal::Removed);
         if let (Some(device), Some(closed)) = (removed, &mut self.shared.state().closed) {
             closed.note_device(peer, device);
         }
         self.send(session, gate::refusal(why));
         self.end_handshake(session, &format!("it was told: {why}"));
-        if role == Role::Responder && self.shared.state().closed.as_ref().is_some_and(Closed::is_invited) {
-            // Only the opener of a stream can show its invitation, and the peer might always open first.
-            self.contacts.take_turn(&peer);
-        }
     }
 
+    /// Ends a stream that either side has refused.
+    ///
+    /// Only the opener of a stream can show its invitation, and the peer might always open first. So an invited device opens
+    /// the next one at once. It waits if the peer is invited too, or the two would never pause.
     pub(super) fn end_handshake(&mut self, session: SessionId, why: &str) {
         debug!(?session, why, "a stream of a closed space ends");
+        let opener =
+            self.links.get(&session).filter(|link| link.role == Role::Responder).map(|link| link.peer);
+        let may_admit = opener.filter(|_| !self.gates.get(&session).is_some_and(Gate::is_peer_invited));
         self.shared.input(Input::Disconnected { session });
         self.remove(session, why);
+        if let Some(peer) = may_admit
+            && self.shared.state().closed.as_ref().is_some_and(Closed::is_invited)
+        {
+            self.contacts.take_turn(&peer);
+        }
         self.shared.tell(News::Peers);
     }
 

@@ -77,6 +77,11 @@ impl Closed {
         self.refused == Some(Refusal::Removed)
     }
 
+    /// A removed device learns of its removal from a refusal, not from its own records.
+    fn is_out(&self) -> bool {
+        self.role().is_none() || self.is_removed()
+    }
+
     pub(crate) fn note_device(&mut self, peer: PeerId, device: DeviceKey) {
         if self.devices.len() >= KNOWN {
             self.devices.clear();
@@ -85,8 +90,7 @@ impl Closed {
     }
 
     pub(crate) fn here(&mut self, now_ms: u64) -> Here<'_> {
-        // A removed device learns of its removal from a refusal, not from its own records.
-        let is_out = self.role().is_none() || self.is_removed();
+        let is_out = self.is_out();
         let Membership { members, identity, invitation, name, .. } = &mut self.membership;
         Here { members, identity, invitation: invitation.filter(|_| is_out), name, now_ms }
     }
@@ -114,9 +118,9 @@ impl Closed {
         self.role().filter(|_| self.passed || self.invitation().is_none())
     }
 
-    /// Whether this device has an invitation and no role yet.
+    /// Whether this device has an invitation and needs it.
     pub(crate) fn is_invited(&self) -> bool {
-        self.role().is_none() && self.invitation().is_some()
+        self.is_out() && self.invitation().is_some()
     }
 
     pub(crate) fn role(&self) -> Option<Role> {
