@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 
 use crate::equal;
 
-type Post = mpsc::UnboundedSender<(PeerId, PeerId, Vec<u8>)>;
+type Post = mpsc::Sender<(PeerId, PeerId, Vec<u8>)>;
 
 struct Out {
     own: PeerId,
@@ -21,7 +21,8 @@ struct Out {
 impl Carry for Out {
     fn carry(&self, to: PeerId, message: Vec<u8>) {
         // At the end of a test, the runtime may drop the receiver before the links that still send.
-        let _ = self.post.send((self.own, to, message));
+        let sent = self.post.try_send((self.own, to, message));
+        assert!(sent.is_ok() || self.post.is_closed(), "there is room for all of this test");
     }
 }
 
@@ -46,7 +47,7 @@ fn network(keys: &Keys, post: &Post) -> (rejoin::net::network::Network, Bridge) 
 
 impl House {
     async fn new() -> Self {
-        let (post, mut messages) = mpsc::unbounded_channel::<(PeerId, PeerId, Vec<u8>)>();
+        let (post, mut messages) = mpsc::channel::<(PeerId, PeerId, Vec<u8>)>(100_000);
         let bridges: Arc<Mutex<BTreeMap<PeerId, Bridge>>> = Arc::default();
         let of = bridges.clone();
         tokio::spawn(async move {

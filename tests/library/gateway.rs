@@ -26,14 +26,15 @@ enum Said {
 
 #[derive(Clone)]
 struct Post {
-    said: mpsc::UnboundedSender<Said>,
+    said: mpsc::Sender<Said>,
     kept: Arc<Mutex<Vec<Kept>>>,
 }
 
 impl Post {
     fn say(&self, said: Said) {
         // At the end of a test, the runtime may drop the receiver before the links that still send.
-        let _ = self.said.send(said);
+        let sent = self.said.try_send(said);
+        assert!(sent.is_ok() || self.said.is_closed(), "there is room for all of this test");
     }
 }
 
@@ -78,7 +79,7 @@ pub(crate) struct Page {
 impl Page {
     pub(crate) async fn open() -> Self {
         let keys = Keys::of(random().expect("random bytes"), [0; 16]);
-        let (post, mut said) = mpsc::unbounded_channel();
+        let (post, mut said) = mpsc::channel(100_000);
         let kept: Arc<Mutex<Vec<Kept>>> = Arc::default();
         let post = Post { said: post, kept: kept.clone() };
         let (network, bridge) = Bridge::join(keys.peer(), post.clone());
