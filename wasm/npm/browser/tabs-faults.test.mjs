@@ -245,6 +245,23 @@ test("tabs connect again when a message between them is lost", async (t) => {
   }
 });
 
+// If its last ping was lost too, a tab sent nothing for 25 seconds, and its change stayed unstored.
+test("a tab goes on pinging an owner that it has reported as silent", async (t) => {
+  const { server, launch } = await set(t);
+  const [owner, tab] = await tabs(t, await launch(), server.url, 2);
+  const said = await tab.evaluate(async () => {
+    const { postMessage } = BroadcastChannel.prototype;
+    document.hasFocus = () => false;
+    BroadcastChannel.prototype.postMessage = () => {};
+    const said = await board.likes.add(1).then(() => "fine", ({ code }) => code);
+    BroadcastChannel.prototype.postMessage = postMessage;
+    return said;
+  });
+  assert.equal(said, "STORAGE");
+  await until(tab, "board.$.status.value.onlyHere === 0");
+  assert.equal(await owner.evaluate("board.likes.value"), 1);
+});
+
 test("a tab that the owner cannot admit gets the error, and is admitted after a retry", async (t) => {
   const { server, launch } = await set(t);
   const browser = await launch();

@@ -458,10 +458,7 @@ export class Tab implements Home {
   /** Waits for `kept`. Fails early if the owner is silent, lacks the space or cannot store. */
   #until<T>(id: string, kept: Promise<T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const over = (): void => {
-        this.#waiting.delete(fail);
-        if (this.#waiting.size === 0) clearInterval(this.#clock);
-      };
+      const over = (): void => void this.#waiting.delete(fail);
       const fail = (error: RejoinError): void => {
         over();
         reject(error);
@@ -474,12 +471,16 @@ export class Tab implements Home {
     });
   }
 
-  /** Pings the owner while waits are pending, and fails them if it stays silent. */
+  /**
+   * Pings the owner while waits are pending, and fails them if it stays silent. The pings then go on until it answers, because
+   * the owner notices a lost message only when a later one arrives.
+   */
   #listen(): void {
     this.#heardOf = true;
     clearInterval(this.#clock);
     this.#clock = setInterval(() => {
       if (!this.#heardOf) this.#fail(new RejoinError("STORAGE", SILENT));
+      if (this.#waiting.size === 0 && (this.#heardOf || !this.#linked)) clearInterval(this.#clock);
       this.#heardOf = false;
       this.#tell(["alive"]);
     }, PATIENCE);
