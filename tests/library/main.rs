@@ -36,8 +36,8 @@ mod testing;
 mod text_forms;
 mod texts;
 mod traces;
-#[cfg(feature = "document")]
 mod turns;
+#[cfg(feature = "document")]
 mod typing;
 mod undo;
 mod unreadable;
