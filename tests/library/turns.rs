@@ -13,8 +13,8 @@ use tokio::time::sleep;
 
 use crate::PATIENCE;
 
-/// Regression: a removed device with a new invitation waited until its pause ended before the admin's. Both pauses are
-/// random and double with each refusal, so it sometimes stayed outside for half a minute or more.
+/// Regression: a removed device with a new invitation could open a stream only if its pause was shorter than the admin's.
+/// Both pauses are random and double with each refusal, so it sometimes stayed outside for more than 20 seconds.
 #[tokio::test(start_paused = true)]
 async fn a_removed_device_shows_its_invitation_at_once_to_an_admin_that_opens_first() {
     let net = network(2).await.expect("opens");

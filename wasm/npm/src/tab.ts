@@ -472,8 +472,8 @@ export class Tab implements Home {
   }
 
   /**
-   * Pings the owner while waits are pending, and fails them if it stays silent. The pings then go on until it answers, because
-   * the owner notices a lost message only when a later one arrives.
+   * Pings the owner while waits are pending, and fails the waits if the owner stays silent. The pings continue until the owner
+   * answers, because it notices a lost message only when a later one arrives.
    */
   #listen(): void {
     this.#heardOf = true;

@@ -237,7 +237,7 @@ impl Streams {
     /// Ends a stream that either side has refused.
     ///
     /// Only the opener of a stream can show its invitation, and the peer might always open first. So an invited device opens
-    /// the next one at once. It waits if the peer is invited too, or the two would never pause.
+    /// the next one at once. It waits if the peer is invited too. Otherwise the two would never pause.
     pub(super) fn end_handshake(&mut self, session: SessionId, why: &str) {
         debug!(?session, why, "a stream of a closed space ends");
         let opener =

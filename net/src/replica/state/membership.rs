@@ -77,7 +77,7 @@ impl Closed {
         self.refused == Some(Refusal::Removed)
     }
 
-    /// A removed device learns of its removal from a refusal, not from its own records.
+    /// Whether this device is no member. A removed device learns of its removal from a refusal, not from its own records.
     fn is_out(&self) -> bool {
         self.role().is_none() || self.is_removed()
     }
