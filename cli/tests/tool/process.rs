@@ -153,9 +153,11 @@ fn another_user_gets_no_answer_whatever_the_mode_of_the_socket() {
     for place in [home.folder(), home.data(), &home.data().join("rejoin.sock")] {
         std::fs::set_permissions(place, std::fs::Permissions::from_mode(0o777)).expect("it is there");
     }
-    // Copy the program to a place where the other user may run it.
+    // Copy the program to a place where the other user may run it. `cp` does that, since the children of other tests
+    // would inherit a file that this process has open for writing, and Linux refuses to run such a file.
     let program = home.folder().join("rejoin");
-    std::fs::copy(env!("CARGO_BIN_EXE_rejoin"), &program).expect("copied");
+    let copied = Command::new("cp").arg(env!("CARGO_BIN_EXE_rejoin")).arg(&program).status();
+    assert!(copied.expect("cp runs").success());
     let ask = || {
         let mut command = Command::new(&program);
         command.arg("--data").arg(home.data()).arg("spaces").stdout(Stdio::piped()).stderr(Stdio::piped());
