@@ -103,6 +103,20 @@ fn a_full_disk_loses_nothing_and_stays_readable() {
 }
 
 #[test]
+fn an_import_that_fills_the_disk_counts_its_saved_rows() {
+    let Some(disk) = Disk::mount("size=8m") else { return };
+    let home = Home::empty().at(disk.path().join("data"));
+    home.json(&["new", "board"]);
+    let import = || home.run_with(&["--json", "import", "board/m", "-"], rows(0..24_000, 400).as_bytes());
+    let words = import().refused(ERROR, "No space left");
+    assert_eq!(words.matches("No space left").count(), 1, "{words}");
+    disk.remount("size=128m");
+    let saved = home.json(&["ls", "board"])[0]["rows"].as_u64().expect("a number");
+    assert!(saved > 0 && words.contains(&format!("of 24000 rows {saved} are saved")), "{saved}: {words}");
+    assert_eq!(import().json()["changed"], 24_000 - saved);
+}
+
+#[test]
 fn a_running_node_keeps_reading_a_full_disk_and_recovers() {
     let Some(disk) = Disk::mount("size=3m") else { return };
     let home = Home::empty().at(disk.path().join("data"));

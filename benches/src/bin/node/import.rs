@@ -1,9 +1,10 @@
 //! Fills the store of a node as `rejoin import` does, from rows that are parsed already.
 
+use std::collections::VecDeque;
 use std::path::Path;
 use std::time::Instant;
 
-use rejoin::{Commit, Node};
+use rejoin::Node;
 use rejoin_benches::measure::Measures;
 use rejoin_benches::program::Task;
 use rejoin_benches::rows::rows;
@@ -11,13 +12,16 @@ use rejoin_benches::rows::rows;
 use crate::disk::WORKS;
 use crate::{begin, text};
 
-/// Sorts the rows, and writes those that differ in transactions of `batch`. Each is prepared while the previous one is saved.
+/// Transactions that may wait for the disk, as in the command.
+const UNSAVED: usize = 4;
+
+/// Sorts the rows, and writes those that differ in transactions of `batch`.
 pub(crate) async fn run(task: &Task) -> Measures {
     let (folder, mut all) = (tempfile::tempdir().expect(WORKS), rows(task.rows, task.values));
     let start = Instant::now();
     let node = Node::builder(folder.path().join("node")).offline(true).open().await.expect(WORKS);
     let space = begin(&node).await;
-    let (map, mut saving) = (space.map::<String, String>("m"), None::<Commit<()>>);
+    let (map, mut unsaved) = (space.map::<String, String>("m"), VecDeque::new());
     all.sort_unstable_by(|one, other| one.key.cmp(&other.key));
     for part in all.chunks(task.batch) {
         // Outside of the transaction, like the command's parsing. The node can then begin to save the previous one.
@@ -30,11 +34,14 @@ pub(crate) async fn run(task: &Task) -> Measures {
             }
             Ok(())
         });
-        if let Some(previous) = saving.replace(commit) {
-            previous.await.expect(WORKS);
+        unsaved.push_back(commit);
+        if unsaved.len() > UNSAVED {
+            unsaved.pop_front().expect("there are several").await.expect(WORKS);
         }
     }
-    saving.expect("there are rows").await.expect(WORKS);
+    for commit in unsaved {
+        commit.await.expect(WORKS);
+    }
     assert_eq!(space.status().expect(WORKS).rows, task.rows as u64, "rows were lost");
     node.close().await.expect(WORKS);
     Measures::default().with("s", start.elapsed().as_secs_f64()).with("files", bytes(folder.path()) as f64)

@@ -7,6 +7,7 @@ mod records;
 mod row;
 mod write;
 
+use std::collections::VecDeque;
 use std::fs::File;
 
 use rejoin::core::crdt::Hold;
@@ -29,6 +30,8 @@ use write::Writer;
 /// Rows and bytes of one transaction: well below what a transaction may hold.
 const ROWS: usize = 2000;
 const BYTES: usize = 512 * 1024;
+/// Transactions that may wait for the disk. Those that are written during one commit share the next.
+const UNSAVED: usize = 4;
 
 /// The kinds with keys. Both are at one path after `table adopt`.
 const KEYED: [Kind; 2] = [Kind::LWW_MAP, Kind::TABLE];
@@ -170,7 +173,7 @@ async fn write(
     let unreadable = |error| Failure::other(Mistake::from(error).0);
     let mut sorted = reading.spool.sorted().map_err(unreadable)?;
     let (mut next, mut size) = (sorted.next().map_err(unreadable)?, 0);
-    let mut last: Option<Commit<usize>> = None;
+    let mut unsaved = Unsaved::new();
     for (index, (path, kind)) in reading.objects.iter().enumerate() {
         let mut writer = Writer::new(space, path, *kind, reading.asked.force && !is_repeat, holds)?;
         while next.is_some_and(|(record, _)| record.object == index) {
@@ -190,13 +193,10 @@ async fn write(
             let count = if is_repeat { 0 } else { rows.len() as u64 };
             let commit = writer.write(rows);
             answer.wrote();
-            // One transaction waits for the disk while the next is written.
-            let saved = save(last.take(), counts).await;
-            if saved.is_err() || !commit.is_made() {
-                // Awaited, so that closing the node does not report the failure again.
-                return Ok(saved.and(commit.await.map(|_| false))?);
-            }
-            last = Some(commit);
+            // A transaction can be saved after an earlier one was lost. A list would then get its items out of order.
+            let may_wait = if commit.is_made() && *kind != Kind::LIST { UNSAVED } else { 0 };
+            unsaved.push_back((commit, count));
+            save(&mut unsaved, may_wait, counts).await?;
             (counts.written, counts.transactions, size) =
                 (counts.written + count, counts.transactions + 1, size + bytes as u64);
             if counts.written < counts.rows {
@@ -212,14 +212,24 @@ async fn write(
         }
         has_postponed |= writer.records.has_postponed;
     }
-    save(last, counts).await?;
+    save(&mut unsaved, 0, counts).await?;
     Ok(has_postponed)
 }
 
-async fn save(commit: Option<Commit<usize>>, counts: &mut Counts) -> Result<(), Error> {
-    if let Some(commit) = commit {
-        counts.changed += commit.await?;
+/// Transactions that are not on the disk yet, oldest first, each with its number of rows.
+type Unsaved = VecDeque<(Commit<usize>, u64)>;
+
+/// Waits until at most `left` transactions are unsaved. After a failure it waits for all, so that closing the node does not
+/// report the failure again.
+async fn save(unsaved: &mut Unsaved, left: usize, counts: &mut Counts) -> Result<(), Error> {
+    let mut outcome = Ok(());
+    while (unsaved.len() > left || outcome.is_err())
+        && let Some((commit, rows)) = unsaved.pop_front()
+    {
+        let saved = commit.await.map(|changed| {
+            (counts.changed, counts.saved) = (counts.changed + changed, counts.saved + rows);
+        });
+        outcome = outcome.and(saved);
     }
-    counts.saved = counts.written;
-    Ok(())
+    outcome
 }
