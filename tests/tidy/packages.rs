@@ -5,11 +5,16 @@ use crate::tree::{File, Finding, places, plant};
 
 /// (package, allowed dependencies, additional allowed dev-dependencies)
 const MAY_USE: &[(&str, &[&str], &[&str])] = &[
+    ("rejoin-features", &[], &[]),
     ("rejoin-testkit", &[], &[]),
     ("rejoin-core", &[], &["rejoin-testkit"]),
     ("rejoin-sim", &["rejoin-core"], &["rejoin-sim", "rejoin-testkit"]),
     ("rejoin-net", &["rejoin-core"], &["rejoin-net", "rejoin-sim", "rejoin-testkit"]),
-    ("rejoin", &["rejoin-core", "rejoin-net"], &["rejoin", "rejoin-sim", "rejoin-testkit"]),
+    (
+        "rejoin",
+        &["rejoin-core", "rejoin-net"],
+        &["rejoin", "rejoin-features", "rejoin-sim", "rejoin-testkit"],
+    ),
     ("rejoin-js", &["rejoin-core"], &[]),
     ("rejoin-wasm", &["rejoin", "rejoin-core", "rejoin-js", "rejoin-net"], &[]),
     ("rejoin-document", &["rejoin-core", "rejoin-js"], &[]),

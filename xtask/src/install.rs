@@ -40,12 +40,16 @@ fn from_crates(top: &Path, packages: &Path, app: &Path) -> Result<(), String> {
         files::mirror(&unpacked, &files::tree(&unpacked), &app.join(name))?;
         rest += &format!("{name} = {{ path = '{name}' }}\n");
     }
-    write_app(top, app, &format!("'{version}'"), &rest)?;
+    // With the features and the profile of the tests, no dependency is built again. `from_git` has an app's own features.
+    let features = top.join("tests/features");
+    let rejoin = format!("'{version}'\nrejoin-features.path = '{}'", features.display());
+    write_app(top, app, &rejoin, &rest, &["rejoin"])?;
     build_and_run(app)
 }
 
 /// Commits the checkout to a scratch repository, and builds the README's program with what cargo fetches from it.
 fn from_git(top: &Path, repository: &Path, app: &Path) -> Result<(), String> {
+    const REBUILT: &[&str] = &["rejoin", "automerge"];
     // With a fixed date, equal files give an equal commit, which cargo has fetched before.
     const DATE: &str = "2026-01-01T00:00:00Z";
     let commit = "-c user.name=xtask -c user.email=xtask@example.org commit --quiet --message snapshot";
@@ -55,13 +59,13 @@ fn from_git(top: &Path, repository: &Path, app: &Path) -> Result<(), String> {
             .setting("GIT_COMMITTER_DATE", DATE)
             .run(top)?;
     }
-    write_app(top, app, &format!("{{ git = 'file://{}' }}", repository.display()), "")?;
+    write_app(top, app, &format!("{{ git = 'file://{}' }}", repository.display()), "", REBUILT)?;
     // Cargo compiles each new commit from nothing. At a fixed path, the files that it has fetched build incrementally.
     let (fetched, fixed) = (fetched_checkout(app)?, app.with_file_name("git-checkout"));
     let mut listed = files::tree(&fetched);
     listed.retain(|file| !file.starts_with(".git"));
     files::mirror(&fetched, &listed, &fixed)?;
-    write_app(top, app, &format!("{{ path = '{}' }}", fixed.display()), "")?;
+    write_app(top, app, &format!("{{ path = '{}' }}", fixed.display()), "", REBUILT)?;
     build_and_run(app)
 }
 
@@ -76,8 +80,8 @@ fn fetched_checkout(app: &Path) -> Result<PathBuf, String> {
 }
 
 /// Writes the README's program as a package with this dependency on rejoin.
-fn write_app(top: &Path, app: &Path, rejoin: &str, workspace: &str) -> Result<(), String> {
-    let profile = dev_profile(&files::read_text(&top.join("Cargo.toml"))?);
+fn write_app(top: &Path, app: &Path, rejoin: &str, workspace: &str, rebuilt: &[&str]) -> Result<(), String> {
+    let profile = dev_profile(&files::read_text(&top.join("Cargo.toml"))?, rebuilt);
     let package = "[package]\nname = 'board'\nedition = '2024'";
     let manifest = format!(
         "{package}\n[dependencies]\nrejoin = {rejoin}{DEPENDENCIES}[workspace]\n{workspace}{profile}"
@@ -98,14 +102,14 @@ fn build_and_run(app: &Path) -> Result<(), String> {
     quick_start::run(&app.join("target/debug/board"))
 }
 
-/// The workspace's dev profile, so that dependencies are reused. The crates that must be built again are not optimised.
-fn dev_profile(manifest: &str) -> String {
+/// The workspace's dev profile, so that dependencies are reused. The crates that are `rebuilt` anyway are not optimised.
+fn dev_profile(manifest: &str, rebuilt: &[&str]) -> String {
     let mut is_dev = false;
     let lines = manifest.split_inclusive('\n').filter(|line| {
         if line.starts_with('[') {
             is_dev = line.starts_with("[profile.dev");
         }
-        is_dev && !line.starts_with("rejoin") && !line.starts_with("automerge")
+        is_dev && !rebuilt.iter().any(|name| line.starts_with(name))
     });
     lines.collect()
 }

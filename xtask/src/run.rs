@@ -1,9 +1,9 @@
 //! Runs steps in their lanes and times them. If the first step passes, all others run, so one run shows every failure.
 
 use std::path::Path;
+use std::sync::Mutex;
 use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Mutex, mpsc};
 use std::time::Instant;
 use std::{env, thread};
 
@@ -41,11 +41,11 @@ pub(crate) fn test(top: &Path, steps: &[&Step]) -> Result<(), String> {
 /// Runs a step as a process, which has its own priority and CPU time. Returns its CPU seconds.
 fn in_child(xtask: &Path, step: &Step, seed: u64) -> Result<f64, String> {
     let times = folders::target().join(format!("{}.times", step.name));
-    let is_background = step.lane == Lane::Background;
-    let line = Line::parse(if is_background { "nice -n 19 sh -c" } else { "sh -c" }).arguments(&[TIMED]);
+    let niceness = step.lane.niceness();
+    let line = Line::parse(&format!("nice -n {niceness} sh -c")).arguments(&[TIMED]);
     let line =
         line.path(&times).path(xtask).arguments(&["step", step.name]).setting(steps::SEED, seed.to_string());
-    let passed = if is_background {
+    let passed = if niceness > 0 {
         let (passed, text) = line.capture(&folders::source())?;
         println!("\n--- output of {}\n{text}", step.name);
         passed
@@ -80,16 +80,11 @@ fn all(steps: &[&Step], start: impl Fn(&Step) -> Result<f64, String> + Sync) -> 
         is_stopped.fetch_or(step.lane == Lane::First && outcome.is_err(), Relaxed);
         finished().push(Finished { name: step.name, seconds, outcome });
     };
-    let (building, built) = mpsc::sync_channel::<()>(0);
     thread::scope(|scope| {
-        scope.spawn(|| {
-            lane(Lane::Background).take(1).for_each(run);
-            drop(building);
-            lane(Lane::Background).skip(1).for_each(run);
-        });
+        let packing = scope.spawn(|| lane(Lane::Packing).for_each(run));
+        scope.spawn(|| lane(Lane::Background).for_each(run));
         lane(Lane::First).chain(lane(Lane::Foreground)).for_each(run);
-        // Returns when the sender is dropped.
-        let _ = built.recv();
+        packing.join().expect("running a step does not panic");
         lane(Lane::Package).for_each(run);
     });
     report(&finished(), steps.len(), begin.elapsed().as_secs_f64())

@@ -16,10 +16,23 @@ pub(crate) enum Lane {
     First,
     /// Steps with real processes and timeouts. They often wait.
     Foreground,
-    /// Ends the foreground, once the first background step has built the npm package.
+    /// Builds the npm package beside the foreground. The foreground needs it later, so it outranks the background.
+    Packing,
+    /// Ends the foreground, once the npm package is built.
     Package,
-    /// Steps that only compute. They run beside the foreground, at the lowest priority.
+    /// Steps that only compute. They use the CPU time that the others leave.
     Background,
+}
+
+impl Lane {
+    /// The argument of `nice`. Higher is less urgent.
+    pub(crate) fn niceness(self) -> u8 {
+        match self {
+            Lane::First | Lane::Foreground | Lane::Package => 0,
+            Lane::Packing => 10,
+            Lane::Background => 19,
+        }
+    }
 }
 
 pub(crate) struct Step {
@@ -31,7 +44,7 @@ pub(crate) struct Step {
 
 #[rustfmt::skip]
 pub(crate) const ALL: &[Step] = {
-    use Lane::{Background, First, Foreground, Package};
+    use Lane::{Background, First, Foreground, Package, Packing};
     &[
         Step { name: "test",      lane: First,      work: test,                   about: "the README's test command" },
         Step { name: "workspace", lane: Foreground, work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
@@ -39,7 +52,7 @@ pub(crate) const ALL: &[Step] = {
         Step { name: "observe",   lane: Foreground, work: observe::run,           about: "metrics and alerts, checked by promtool" },
         Step { name: "gateway",   lane: Foreground, work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },
         Step { name: "install",   lane: Foreground, work: install::run,           about: "the crates, the archive and the git address, used from outside" },
-        Step { name: "npm",       lane: Background, work: npm::pack,              about: "builds and packs the npm package" },
+        Step { name: "npm",       lane: Packing,    work: npm::pack,              about: "builds and packs the npm package" },
         Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "its types, and its tests in Node" },
         Step { name: "browser",   lane: Package,    work: npm_tests::browser,     about: "its tests in Chromium" },
         Step { name: "tarball",   lane: Package,    work: npm_tests::tarball,     about: "the installed tarball, with bundlers and released programs" },

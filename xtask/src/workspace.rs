@@ -60,7 +60,7 @@ pub(crate) fn other_tests(top: &Path) -> Result<(), String> {
     if !twice.is_empty() {
         return Err(format!(
             "`cargo {NATIVE}` builds these again: {}. Compare `cargo tree -f '{{p}} {{f}}'` with and without \
-             --workspace, and add the missing features to the dev-dependencies in Cargo.toml",
+             --workspace, and add the missing features to tests/features/Cargo.toml",
             twice.join(", ")
         ));
     }
