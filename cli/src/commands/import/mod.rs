@@ -35,6 +35,8 @@ const UNSAVED: usize = 4;
 
 /// The kinds with keys. Both are at one path after `table adopt`.
 const KEYED: [Kind; 2] = [Kind::LWW_MAP, Kind::TABLE];
+/// The kinds that keep their items in the order of writing.
+const ORDERED: [Kind; 3] = [Kind::LIST, Kind::LOG, Kind::QUEUE];
 /// The set in which a space keeps the rules of `table holds`.
 const HOLDS: &str = "rejoin/holds";
 
@@ -193,8 +195,8 @@ async fn write(
             let count = if is_repeat { 0 } else { rows.len() as u64 };
             let commit = writer.write(rows);
             answer.wrote();
-            // A transaction can be saved after an earlier one was lost. A list would then get its items out of order.
-            let may_wait = if commit.is_made() && *kind != Kind::LIST { UNSAVED } else { 0 };
+            // A transaction can be saved after an earlier one was lost. That would leave a gap in an ordered kind.
+            let may_wait = if commit.is_made() && !ORDERED.contains(kind) { UNSAVED } else { 0 };
             unsaved.push_back((commit, count));
             save(&mut unsaved, may_wait, counts).await?;
             (counts.written, counts.transactions, size) =
