@@ -16,7 +16,7 @@ pub(crate) enum Lane {
     First,
     /// Steps with real processes and timeouts. They often wait.
     Foreground,
-    /// Builds the npm package beside the foreground. The foreground needs it later, so it outranks the background.
+    /// Builds the npm package beside the foreground. The foreground needs it later, so it has priority over the background.
     Packing,
     /// Ends the foreground, once the npm package is built.
     Package,

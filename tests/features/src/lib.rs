@@ -1,4 +1,5 @@
-//! Has no code. Its manifest turns on the features that the desktop example needs in crates that it shares with the library.
+//! This crate has no code. Its manifest turns on features of dependencies that several builds use.
 //!
-//! Cargo builds a crate again for each set of features, and with it all crates that depend on it. With this dependency,
-//! `cargo test`, the desktop's tests and CI's build of the packed crates share some 50 more crates. The CI step `workspace` checks it.
+//! Cargo builds a crate again for each set of features, and then all crates that depend on it. This crate gives three builds
+//! the same features: `cargo test`, the desktop example's tests, and CI's build of the packed crates.
+//! The CI step `workspace` fails if the first two differ.

@@ -30,7 +30,7 @@ use write::Writer;
 /// Rows and bytes of one transaction: well below what a transaction may hold.
 const ROWS: usize = 2000;
 const BYTES: usize = 512 * 1024;
-/// Transactions that may wait for the disk. Those that are written during one commit share the next.
+/// How many transactions may wait for the disk. The store saves all waiting ones in one commit.
 const UNSAVED: usize = 4;
 
 /// The kinds with keys. Both are at one path after `table adopt`.
