@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use futures::future::BoxFuture;
 use rejoin::Shelf;
@@ -27,7 +27,8 @@ async fn said(node: &Node, words: &[&str]) -> (Vec<Value>, Result<(), Failure>) 
         true
     };
     let request = Request::parse(words.iter().map(|word| (*word).to_owned()).collect(), None);
-    let outcome = run(node, &request.expect("a command"), &mut Answer::new(&mut show)).await;
+    let request = Request::read(request.expect("a command").arguments, false).expect("its input opens");
+    let outcome = run(node, &request, &mut Answer::new(&mut show)).await;
     all.extend(serde_json::from_str(&long).ok());
     (all, outcome)
 }
@@ -45,14 +46,20 @@ async fn a_saved_write_is_not_retried_after_its_node_closes() {
     assert!(!failure.is_locked() && failure.words.contains("the change is saved"), "{failure:?}");
 }
 
-/// A host whose journals panic on demand, which makes their spaces fail.
-#[derive(Clone, Default)]
-struct Host(Arc<AtomicBool>);
+/// A host whose journals keep nothing. A function of the record decides how each append ends.
+#[derive(Clone)]
+struct Host(Arc<dyn Fn(&[u8]) -> Appended + Send + Sync>);
+
+type Appended = Result<(), StoreError>;
+
+async fn hosted(append: impl Fn(&[u8]) -> Appended + Send + Sync + 'static) -> Node {
+    let host = Arc::new(Host(Arc::new(append)));
+    Node::memory_builder().offline(true).shelf(host, [1; 16], BTreeMap::new()).open().await.expect("opens")
+}
 
 impl Journal for Host {
-    fn append(&self, _: Vec<u8>) -> BoxFuture<'static, Result<(), StoreError>> {
-        assert!(!self.0.load(Ordering::SeqCst), "as the test wants it");
-        Box::pin(async { Ok(()) })
+    fn append(&self, record: Vec<u8>) -> BoxFuture<'static, Appended> {
+        Box::pin(std::future::ready(self.0(&record)))
     }
 }
 
@@ -69,16 +76,18 @@ impl Shelf for Host {
 /// Regression: one space with a failed store hid all others from `status`, `spaces`, `peers` and `doctor`.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_space_that_fails_hides_no_other() {
-    let host = Host::default();
-    let builder =
-        Node::memory_builder().offline(true).shelf(Arc::new(host.clone()), [1; 16], BTreeMap::new());
-    let node = builder.open().await.expect("opens");
+    static PANICS: AtomicBool = AtomicBool::new(false);
+    let node = hosted(|_| {
+        assert!(!PANICS.load(Ordering::SeqCst), "as the test wants it");
+        Ok(())
+    })
+    .await;
     let (bad, good) =
         (node.create("bad").await.expect("created"), node.create("good").await.expect("created"));
     good.counter("n").add(1).await.expect("kept");
-    host.0.store(true, Ordering::SeqCst);
+    PANICS.store(true, Ordering::SeqCst);
     bad.counter("n").add(1).await.expect_err("its journal broke");
-    host.0.store(false, Ordering::SeqCst);
+    PANICS.store(false, Ordering::SeqCst);
 
     let mut told = Vec::new();
     for command in ["status", "spaces", "peers", "doctor"] {
@@ -95,4 +104,26 @@ async fn a_space_that_fails_hides_no_other() {
     let checks = doctor["checks"].as_array().expect("a list");
     let store = |name: &str| checks.iter().find(|check| check["check"] == name).expect("it was looked at");
     assert_eq!((&store("store of bad")["ok"], &store("store of good")["ok"]), (&json!(false), &json!(true)));
+}
+
+/// Regression: an import went on while a commit was failing. Later items were saved, so a log had a gap in its middle.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_commit_leaves_no_gap_in_an_imported_list_log_or_queue() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    std::fs::write(&file, json!(Vec::from_iter(0..8_000)).to_string()).expect("written");
+    let file = file.path().to_str().expect("a name");
+    for kind in ["list", "log", "queue"] {
+        let large = AtomicU32::new(0);
+        let node = hosted(move |record| {
+            let is_second = record.len() > 10_000 && large.fetch_add(1, Ordering::SeqCst) == 1;
+            if is_second { Err(StoreError::Full("for one commit".into())) } else { Ok(()) }
+        })
+        .await;
+        node.create("board").await.expect("created");
+        let failure = said(&node, &["import", "board/items", file, "--kind", kind]).await.1.expect_err(kind);
+        assert!(failure.words.contains("of 8000 rows 2000 are saved"), "{kind}: {failure:?}");
+        let items = said(&node, &["export", "board/items"]).await.0.remove(0);
+        let values = items.as_array().expect("items").iter().map(|item| item.get("value").unwrap_or(item));
+        assert!(values.map(Value::as_u64).eq((0..2_000).map(Some)), "{kind}");
+    }
 }
