@@ -29,10 +29,33 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// Encodes a value at the end of `bytes`.
 pub(crate) fn append<T: Serialize + ?Sized>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
-    postcard::to_extend(value, bytes).expect("types of this crate encode into memory")
+    postcard::serialize_with_flavor(value, Appended(bytes)).expect("types of this crate encode into memory")
 }
 
 const ROOM: usize = 128;
+
+/// A serializer output that appends to a vector. `postcard::to_extend` would run an iterator for every byte.
+struct Appended(Vec<u8>);
+
+impl Flavor for Appended {
+    type Output = Vec<u8>;
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        self.0.extend_from_slice(bytes);
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<Vec<u8>> {
+        Ok(self.0)
+    }
+}
 
 /// Decodes untrusted bytes. They must be canonical and within bounds, with no trailing bytes.
 pub fn decode<T: DeserializeOwned + Serialize>(mut bytes: &[u8]) -> Result<T, CodecError> {
