@@ -115,10 +115,6 @@ impl Line {
         let mut command = Command::new(&self.program);
         by_hand(&mut command);
         command.args(&self.arguments).current_dir(folder).env("CARGO_TARGET_DIR", folders::target());
-        if cfg!(target_os = "linux") {
-            // The compiler's allocator reads this. With huge pages it needs about 5 % less CPU time.
-            command.env("MALLOC_CONF", "thp:always,metadata_thp:always");
-        }
         command.envs(self.settings.iter().map(|(name, value)| (name, value)));
         command
     }

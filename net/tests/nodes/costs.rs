@@ -180,6 +180,8 @@ async fn gossip_does_not_fill_the_disk_reserve() {
     let (small, free) = with_disk(u64::MAX).await;
     let mut setup = Setup::new().peer(small.address());
     setup.config.push = Push::Gossip;
+    // Only anti-entropy brings the deltas that were dropped for lack of room.
+    setup.config.anti_entropy_ms = 1000;
     let other = setup.start().await;
     let gossip = |more_than: u64| {
         let other = &other;
