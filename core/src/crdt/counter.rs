@@ -33,6 +33,7 @@ use serde::{Deserialize, Serialize};
 use super::view::view;
 use super::{Keys, Standalone, once, view as rows_of};
 use crate::codec::number;
+use crate::error::KeyError;
 use crate::id::ReplicaId;
 use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows};
 
@@ -220,7 +221,7 @@ pub(super) fn total_row(object: &Object, replica: &ReplicaId) -> Result<RowKey, 
 
 #[inline]
 pub(super) fn reset_row(object: &Object, replica: &ReplicaId) -> Result<RowKey, DataError> {
-    Ok(object.row_of_parts(replica.as_bytes(), &[0])?)
+    Ok(object.row_of_parts(replica.as_bytes(), &[0]).ok_or(KeyError::TooLong)?)
 }
 
 pub(super) fn replica_of(element: &[u8]) -> Option<ReplicaId> {

@@ -43,7 +43,7 @@ impl LwwMapView {
         key: impl Into<Value>,
         value: impl Into<Value>,
     ) -> Result<(), W::Error> {
-        rows.put(rows_of::find_row(&self.0, rows, &key.into())?, rows_of::payload_of(&value.into())?)
+        rows_of::put(&self.0, rows, &key.into(), Some(&value.into()))
     }
 
     /// Sets the value of a key from typed data; see [`to_value`].

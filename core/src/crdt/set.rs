@@ -30,7 +30,7 @@ pub type OrSet = Standalone<OrSetView>;
 impl OrSetView {
     /// Adds an element. An element that is present is written again, so that this add survives a concurrent removal.
     pub fn insert<W: WriteRows>(&self, rows: &mut W, element: impl Into<Value>) -> Result<(), W::Error> {
-        rows.put(rows_of::find_row(&self.0, rows, &element.into())?, Payload::default())
+        rows_of::put(&self.0, rows, &element.into(), None)
     }
 
     /// Adds an element with a time to live; see [`expiry`](crate::row::expiry()). After concurrent adds, it stays until the last

@@ -7,7 +7,6 @@ use core::ops::ControlFlow;
 use core::time::Duration;
 
 use crate::error::KeyError;
-use crate::limits::KEY_BYTES;
 use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows};
 use crate::value::{Value, ValueError, encode_element, flat};
 
@@ -123,10 +122,32 @@ pub(super) fn keys_of<R: ReadRows>(object: &Object, rows: &R) -> Result<Vec<RowK
 /// The row of a key or element.
 #[inline]
 pub(super) fn row_of(object: &Object, element: &Value) -> Result<RowKey, DataError> {
-    match flat(element).filter(|(_, content)| content.len() < KEY_BYTES) {
-        Some((tag, content)) => Ok(object.row_of_parts(&[tag], content)?),
-        None => Ok(object.row(&encode_element(element)?)?),
+    flat_row(object, element).map_or_else(|| Ok(object.row(&encode_element(element)?)?), Ok)
+}
+
+/// Like [`row_of`] for text and bytes that fit, without an allocation.
+#[inline]
+fn flat_row(object: &Object, element: &Value) -> Option<RowKey> {
+    let (tag, content) = flat(element)?;
+    object.row_of_parts(&[tag], content)
+}
+
+/// Puts a value, or an empty payload, into the row of a key.
+#[inline]
+pub(super) fn put<W: WriteRows>(
+    object: &Object,
+    rows: &mut W,
+    key: &Value,
+    value: Option<&Value>,
+) -> Result<(), W::Error> {
+    // The usual case avoids `Result`. An error overlaps the inline bytes, so they would be moved in slow, odd pieces.
+    if key.spellings().is_none()
+        && let Some(row) = flat_row(object, key)
+        && let Some(payload) = value.map_or(Some(Payload::default()), short_payload)
+    {
+        return rows.put(row, payload);
     }
+    rows.put(find_row(object, rows, key)?, value.map_or(Ok(Payload::default()), payload_of)?)
 }
 
 /// The row that holds a key in any of its [spellings](Value::spellings), or else the row of this spelling.
@@ -162,14 +183,18 @@ pub(super) fn only_row(object: &Object) -> RowKey {
 /// A value as a payload.
 #[inline]
 pub(super) fn payload_of(value: &Value) -> Result<Payload, DataError> {
-    // Below 128 bytes, the length is one byte.
-    let short =
-        flat(value).and_then(|(tag, content)| Some((tag, i8::try_from(content.len()).ok()?, content)));
-    let payload = match short {
-        Some((tag, length, content)) => Payload::join(&[&[tag, length.cast_unsigned()], content]),
+    let payload = match short_payload(value) {
         None => Payload::from_slice(&value.encode()?),
+        short => short,
     };
     Ok(payload.expect("an encoded value is within the limit of a payload"))
+}
+
+/// Like [`payload_of`] for text and bytes below 128 bytes, whose length takes one byte.
+#[inline]
+fn short_payload(value: &Value) -> Option<Payload> {
+    let (tag, content) = flat(value)?;
+    Payload::join(&[&[tag, i8::try_from(content.len()).ok()?.cast_unsigned()], content])
 }
 
 /// Adds an expiry time to a payload, `time_to_live` from now.

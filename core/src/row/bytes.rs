@@ -9,15 +9,23 @@ use core::ops::Deref;
 
 use crate::id::cut;
 
-/// Holds a path of eight bytes and a UUID as text. The whole type then has 48 bytes.
-const INLINE: usize = 46;
+/// Holds a path of eight bytes and a UUID as text.
+const INLINE: usize = 47;
 
 /// Compares and hashes like a slice.
 #[derive(Clone)]
 pub(crate) enum Bytes {
-    Inline { len: u8, bytes: [u8; INLINE] },
+    Inline(Block),
     Shared(Arc<[u8]>),
 }
+
+/// The bytes, zeros, and the length.
+///
+/// It is one aligned array, so every move loads the same pieces that the last move stored. With a field for the length,
+/// the pieces differ, and the processor waits for its stores at each move.
+#[derive(Clone, Copy)]
+#[repr(align(8))]
+pub(crate) struct Block([u8; INLINE + 1]);
 
 impl Bytes {
     /// Concatenates the parts.
@@ -25,16 +33,17 @@ impl Bytes {
     pub(crate) fn join(parts: &[&[u8]]) -> Self {
         let len: usize = parts.iter().map(|part| part.len()).sum();
         let Some(len) = u8::try_from(len).ok().filter(|_| len <= INLINE) else { return Self::share(parts) };
-        let mut bytes = [0; INLINE];
-        fill(&mut bytes, parts);
-        Self::Inline { len, bytes }
+        let mut block = Block([0; _]);
+        fill(&mut block.0, parts);
+        block.0[INLINE] = len;
+        Self::Inline(block)
     }
 
     /// A faster `other.starts_with(self)`. A short prefix needs no call.
     #[inline]
     pub(crate) fn is_prefix_of(&self, other: &[u8]) -> bool {
         match (self, other.first_chunk()) {
-            (Self::Inline { len: len @ ..8, bytes }, Some(start)) => {
+            (Self::Inline(Block(bytes @ [.., len @ ..8])), Some(start)) => {
                 u64::from_le_bytes(*start) & !(!0 << (8 * len)) == u64::from_le_bytes(cut(bytes))
             }
             _ => other.starts_with(self),
@@ -78,7 +87,7 @@ impl From<&[u8]> for Bytes {
 
 impl Default for Bytes {
     fn default() -> Self {
-        Self::Inline { len: 0, bytes: [0; INLINE] }
+        Self::Inline(Block([0; _]))
     }
 }
 
@@ -88,7 +97,7 @@ impl Deref for Bytes {
     #[inline]
     fn deref(&self) -> &[u8] {
         match self {
-            Self::Inline { len, bytes } => &bytes[..usize::from(*len).min(INLINE)],
+            Self::Inline(Block([bytes @ .., len])) => &bytes[..usize::from(*len).min(INLINE)],
             Self::Shared(bytes) => bytes,
         }
     }
@@ -99,8 +108,8 @@ impl PartialEq for Bytes {
     fn eq(&self, other: &Self) -> bool {
         match (self, other) {
             // The unused bytes are zero, and parts of 16 or 32 bytes compare without a call.
-            (Self::Inline { len, bytes }, Self::Inline { len: other_len, bytes: other }) => {
-                len == other_len && bytes[..32] == other[..32] && bytes[INLINE - 16..] == other[INLINE - 16..]
+            (Self::Inline(Block(bytes)), Self::Inline(Block(other))) => {
+                bytes[..32] == other[..32] && bytes[32..] == other[32..]
             }
             (Self::Shared(bytes), Self::Shared(other)) if Arc::ptr_eq(bytes, other) => true,
             _ => self.has_same_bytes(other),
@@ -152,8 +161,8 @@ mod tests {
                 assert_eq!(joined.is_prefix_of(&all[..changed]), changed >= len);
                 assert_eq!(joined == Bytes::from(&other[..len]), changed >= len);
             }
-            assert_eq!(matches!(joined, Bytes::Inline { .. }), len <= INLINE);
+            assert_eq!(matches!(joined, Bytes::Inline(_)), len <= INLINE);
         }
-        assert_eq!(size_of::<Option<Bytes>>(), 48);
+        assert_eq!(size_of::<Option<Bytes>>(), 56);
     }
 }

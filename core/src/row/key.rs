@@ -215,16 +215,14 @@ impl Object {
     /// The key of its row `element`.
     #[inline]
     pub fn row(&self, element: &[u8]) -> Result<RowKey, KeyError> {
-        self.row_of_parts(&[], element)
+        self.row_of_parts(&[], element).ok_or(KeyError::TooLong)
     }
 
-    /// The key of the row whose element is `front` followed by `back`.
+    /// The key of the row whose element is `front` followed by `back`. `None` if it is too long.
     #[inline]
-    pub(crate) fn row_of_parts(&self, front: &[u8], back: &[u8]) -> Result<RowKey, KeyError> {
-        if self.prefix.len() + front.len() + back.len() > KEY_BYTES {
-            return Err(KeyError::TooLong);
-        }
-        Ok(RowKey(Bytes::join(&[&self.prefix, front, back])))
+    pub(crate) fn row_of_parts(&self, front: &[u8], back: &[u8]) -> Option<RowKey> {
+        (self.prefix.len() + front.len() + back.len() <= KEY_BYTES)
+            .then(|| RowKey(Bytes::join(&[&self.prefix, front, back])))
     }
 }
 
