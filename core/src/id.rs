@@ -78,10 +78,16 @@ fn hash_long(domain: &[u8], parts: &[&[u8]]) -> [u8; 32] {
 /// because BLAKE3 hashes chunks in parallel only if it gets them in one call.
 pub(crate) fn hash_written(domain: &[u8], room: usize, write: impl FnOnce(&mut Vec<u8>)) -> [u8; 32] {
     let mut whole = Vec::with_capacity(1 + domain.len() + room);
-    whole.push(u8::try_from(domain.len()).expect("domains are short constants"));
-    whole.extend_from_slice(domain);
+    write_domain(domain, &mut whole);
     write(&mut whole);
     *blake3::hash(&whole).as_bytes()
+}
+
+/// Begins the input of a hash.
+#[inline]
+pub(crate) fn write_domain(domain: &[u8], input: &mut Vec<u8>) {
+    input.push(u8::try_from(domain.len()).expect("domains are short constants"));
+    input.extend_from_slice(domain);
 }
 
 /// The first `N` bytes of a hash.

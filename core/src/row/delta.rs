@@ -29,7 +29,7 @@ use crate::gather::gather;
 use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash};
 use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, DEPS, SEQS};
 use crate::row::stored::{take_array, take_sized};
-use crate::row::{DotRuns, Entry, Payload, RowKey};
+use crate::row::{DotRuns, Entry, Payload, RowKey, content_hashes};
 
 /// An upper bound for the bytes of a delta other than its puts and kills.
 pub(crate) const DELTA_FIELDS: usize = 1024;
@@ -162,10 +162,12 @@ impl Delta {
 
     /// Its puts as entries.
     pub fn entries(&self) -> impl Iterator<Item = (&RowKey, Entry)> {
-        self.puts.iter().map(|put| {
-            let dot = Dot::new(self.replica, self.first_seq + u64::from(put.offset));
-            (&put.key, Entry::new(&put.key, dot, self.timestamp(), put.payload.clone()))
-        })
+        let time = self.timestamp();
+        let puts =
+            self.puts.iter().map(|put| (put, Dot::new(self.replica, self.first_seq + u64::from(put.offset))));
+        let hashes = content_hashes(puts.clone().map(|(put, dot)| (&put.key, dot, time, &*put.payload)));
+        puts.zip(hashes)
+            .map(move |((put, dot), hash)| (&put.key, Entry::hashed(dot, time, put.payload.clone(), hash)))
     }
 
     /// The dot and the row of each put.

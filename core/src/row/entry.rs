@@ -84,13 +84,19 @@ impl Entry {
     /// The entry that `dot` wrote into row `key`.
     pub fn new(key: &RowKey, dot: Dot, timestamp: Timestamp, payload: Payload) -> Self {
         let hash = content_hash(key, &dot, timestamp, &payload);
-        Self { dot, timestamp: timestamp.0, payload, hash }
+        Self::hashed(dot, timestamp, payload, hash)
     }
 
     /// An entry whose hash is zero until [`Entry::compute_hash`].
     #[inline]
     pub(crate) const fn unhashed(dot: Dot, timestamp: Timestamp, payload: Payload) -> Self {
-        Self { dot, timestamp: timestamp.0, payload, hash: ContentHash([0; 16]) }
+        Self::hashed(dot, timestamp, payload, ContentHash([0; 16]))
+    }
+
+    /// An entry with its hash from [`content_hashes`].
+    #[inline]
+    pub(crate) const fn hashed(dot: Dot, timestamp: Timestamp, payload: Payload, hash: ContentHash) -> Self {
+        Self { dot, timestamp: timestamp.0, payload, hash }
     }
 
     pub(crate) fn compute_hash(&mut self, key: &RowKey) {
@@ -145,12 +151,33 @@ impl Entry {
 }
 
 fn content_hash(key: &RowKey, dot: &Dot, timestamp: Timestamp, payload: &[u8]) -> ContentHash {
-    let key = key.as_bytes();
+    ContentHash(cut(&hash(domain::CONTENT, &[&fixed_part(key, dot, timestamp), key.as_bytes(), payload])))
+}
+
+/// The hashes of many entries, each given by its row, dot, time and payload. It is faster than hashing each one.
+pub(crate) fn content_hashes<'a>(
+    mut entries: impl ExactSizeIterator<Item = (&'a RowKey, Dot, Timestamp, &'a [u8])>,
+) -> Vec<ContentHash> {
+    #[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
+    if let Some(hashes) = super::lanes::hash_all(entries.len(), &mut |bytes| {
+        let (key, dot, time, payload) = entries.next().expect("it is asked once for each entry");
+        crate::id::write_domain(domain::CONTENT, bytes);
+        bytes.extend_from_slice(&fixed_part(key, &dot, time));
+        bytes.extend_from_slice(key.as_bytes());
+        bytes.extend_from_slice(payload);
+    }) {
+        return hashes;
+    }
+    entries.by_ref().map(|(key, dot, time, payload)| content_hash(key, &dot, time, payload)).collect()
+}
+
+#[inline]
+fn fixed_part(key: &RowKey, dot: &Dot, timestamp: Timestamp) -> [u8; 40] {
     let mut fixed = [0; 40];
     fixed[..24].copy_from_slice(&dot.to_bytes());
     fixed[24..32].copy_from_slice(&timestamp.0.to_le_bytes());
-    fixed[32..].copy_from_slice(&(key.len() as u64).to_le_bytes());
-    ContentHash(cut(&hash(domain::CONTENT, &[&fixed, key, payload])))
+    fixed[32..].copy_from_slice(&(key.as_bytes().len() as u64).to_le_bytes());
+    fixed
 }
 
 #[cfg(test)]
@@ -173,5 +200,17 @@ mod tests {
             damaged[bit / 8] ^= 1 << (bit % 8);
             assert!(Entry::decode_row(&key, &damaged).is_err(), "bit {bit} flipped unnoticed");
         }
+    }
+
+    #[test]
+    fn many_entries_get_the_hashes_that_each_gets_alone() {
+        let object = Object::new(Kind::LWW_MAP, "m").unwrap();
+        let rows: Vec<_> =
+            (0..100).map(|at| (object.row(&[at; 9]).unwrap(), alloc::vec![at; at.into()])).collect();
+        let entries = rows.iter().map(|(key, payload)| {
+            (key, Dot::new(ReplicaId::from_u128(7), payload.len() as u64), Timestamp(9), payload.as_slice())
+        });
+        let alone = entries.clone().map(|(key, dot, time, payload)| content_hash(key, &dot, time, payload));
+        assert!(alone.eq(content_hashes(entries)));
     }
 }

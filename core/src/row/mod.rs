@@ -17,6 +17,8 @@ mod dot_set;
 mod entry;
 pub(crate) mod expiry;
 mod key;
+#[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
+mod lanes;
 mod memory;
 pub mod merge;
 mod part;
@@ -33,6 +35,7 @@ pub use carry::{Carry, Named};
 pub(crate) use delta::{DELTA_FIELDS, DeltaBytes, DeltaStart, chain_after, chain_start, take_put, write_put};
 pub use delta::{Delta, DeltaError, Deps, Put};
 pub use dot_set::DotSet;
+pub(crate) use entry::content_hashes;
 pub use entry::{Entry, Payload};
 pub use expiry::expiry;
 pub use key::{Kind, Object, RowKey};

@@ -7,7 +7,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::id::{ContentHash, Dot, ReplicaId};
-use crate::row::{Entry, Payload, RowKey, VisitRows};
+use crate::row::{Entry, Payload, RowKey, VisitRows, content_hashes};
 use crate::state::indexes::IndexSet;
 use crate::state::meta::meta_key;
 use crate::state::recent::RecentRows;
@@ -392,16 +392,18 @@ impl<S: Store> Overlay<S> {
     /// Computes the hashes of the live pending entries, and adds their dots to the layer. Returns them as puts.
     pub(crate) fn seal_pending(&mut self) -> Vec<(Dot, &RowKey, &Payload)> {
         let pending = core::mem::take(&mut self.pending);
-        for (dot, row) in pending.live() {
-            let (key, slot) = self.open.rows.row_mut(row);
-            slot.compute_hash(key);
-            self.open.put_dot(dot, row);
-        }
-        let (rows, mut puts) = (&self.open.rows, Vec::with_capacity(pending.live().count()));
-        puts.extend(pending.live().filter_map(|(dot, row)| {
-            Some((dot, rows.key(row), &rows[row].row.iter().find(|entry| entry.dot == dot)?.payload))
+        let mut live = Vec::with_capacity(pending.rows.len());
+        live.extend(pending.live());
+        let hashes = content_hashes(live.iter().map(|(dot, row)| {
+            let entry = self.open.rows[*row].entry(dot);
+            (self.open.rows.key(*row), *dot, entry.timestamp(), &*entry.payload)
         }));
-        puts
+        for ((dot, row), hash) in live.iter().zip(hashes) {
+            self.open.rows[*row].set_hash(hash);
+            self.open.put_dot(*dot, *row);
+        }
+        let rows = &self.open.rows;
+        live.iter().map(|(dot, row)| (*dot, rows.key(*row), &rows[*row].entry(dot).payload)).collect()
     }
 
     /// Adds an entry to a row, unless the row has that dot. Returns the number of the row in [`Overlay::changes`].

@@ -73,6 +73,20 @@ impl Slot {
         }
     }
 
+    /// Like [`Slot::compute_hash`], with the hash of the local entry.
+    #[inline]
+    pub(crate) fn set_hash(&mut self, hash: ContentHash) {
+        if let (Row::One(entry), true) = (&mut self.row, core::mem::take(&mut self.is_unhashed)) {
+            entry.hash = hash;
+        }
+    }
+
+    /// The entry of a dot that is live in this row.
+    #[inline]
+    pub(crate) fn entry(&self, dot: &Dot) -> &Entry {
+        self.row.iter().find(|entry| entry.dot == *dot).expect("a live dot has an entry in its row")
+    }
+
     /// The entries with their hashes.
     pub(crate) fn hashed(&self, key: &RowKey) -> Row {
         let mut slot = self.clone();
