@@ -48,8 +48,9 @@ async fn a_saved_write_is_not_retried_after_its_node_closes() {
 
 /// A host whose journals keep nothing. A function of the record decides how each append ends.
 #[derive(Clone)]
-struct Host(Arc<dyn Fn(&[u8]) -> Appended + Send + Sync>);
+struct Host(Arc<Append>);
 
+type Append = dyn Fn(&[u8]) -> Appended + Send + Sync;
 type Appended = Result<(), StoreError>;
 
 async fn hosted(append: impl Fn(&[u8]) -> Appended + Send + Sync + 'static) -> Node {
