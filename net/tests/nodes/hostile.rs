@@ -304,7 +304,10 @@ async fn garbage_after_a_greeting() {
     }
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
-    let noise = frame(&random(1000));
+    // Noise that starts with 0xfe is an unknown mesh message, which a node ignores. That failed one run in 256.
+    let mut noise = random(1000);
+    noise[0] %= 0xf0;
+    let noise = frame(&noise);
     let long = [&[0x80, 0x80, 0x80, 0x80, 0x10][..], &[7; 100]].concat();
     let largest = frame(&vec![0xff; 2 * 1024 * 1024]);
     for (attack, bytes) in
