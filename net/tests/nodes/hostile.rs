@@ -22,7 +22,7 @@ use rejoin_core::members::gate::{self, Gate, Here, Refusal};
 use rejoin_core::members::{Members, Role as MemberRole};
 use rejoin_core::store::MemoryStore;
 use rejoin_net::keys::{self, Keys};
-use rejoin_testkit::{passed_in_child, sample_or};
+use rejoin_testkit::passed_in_child;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -354,7 +354,7 @@ async fn a_peer_that_reads_nothing() {
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
     let mut held = Vec::new();
-    for _ in 0..sample_or(16, 40) {
+    for _ in 0..40 {
         let mut stream = attacker.say(&Words::about(SPACE).hello()).await;
         // It acknowledges frames that it never read, so that the victim sends more.
         for count in 1..200_u8 {
@@ -370,7 +370,7 @@ async fn a_peer_that_reads_nothing() {
     }
     let streams = victim.node.replica.streams();
     assert!(streams <= 8, "{streams} streams are open");
-    victim.is_well("streams that are not read").await;
+    victim.is_well("40 streams that are not read").await;
     // The unread data stays in the attacker's buffers until it is dropped.
     drop((held, attacker));
     victim.is_well("and gone").await;
