@@ -140,7 +140,7 @@ pub(super) fn put<W: WriteRows>(
     key: &Value,
     value: Option<&Value>,
 ) -> Result<(), W::Error> {
-    // The usual case avoids `Result`. An error overlaps the inline bytes, so they would be moved in slow, odd pieces.
+    // The usual case avoids `Result`, because the compiler copies a key inside it in unaligned parts. That is slow.
     if key.spellings().is_none()
         && let Some(row) = flat_row(object, key)
         && let Some(payload) = value.map_or(Some(Payload::default()), short_payload)

@@ -19,10 +19,10 @@ pub(crate) enum Bytes {
     Shared(Arc<[u8]>),
 }
 
-/// The bytes, zeros, and the length.
+/// The bytes, padded with zeros. The last byte is the length.
 ///
-/// It is one aligned array, so every move loads the same pieces that the last move stored. With a field for the length,
-/// the pieces differ, and the processor waits for its stores at each move.
+/// One aligned array is fast to copy. With a separate field for the length, the compiler copies unaligned parts, and
+/// store forwarding fails.
 #[derive(Clone, Copy)]
 #[repr(align(8))]
 pub(crate) struct Block([u8; INLINE + 1]);

@@ -49,9 +49,9 @@ struct Lane {
     done: usize,
 }
 
-/// Hashes `count` messages, and cuts each hash. Each call of `write` appends the next message.
+/// Hashes `count` messages, and keeps 16 bytes of each hash. Each call of `write` appends the next message.
 ///
-/// Returns `None`, without a call, if the processor lacks AVX2 or if the messages are too few to gain.
+/// Returns `None`, and never calls `write`, if the processor lacks AVX2 or if there are only a few messages.
 #[allow(unsafe_code, reason = "safe code cannot choose instructions at run time")]
 #[inline]
 pub(super) fn hash_all(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Option<Vec<ContentHash>> {
