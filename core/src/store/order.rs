@@ -1,8 +1,8 @@
 //! An index of numbers, sorted by keys that the caller stores.
 //!
 //! It is a prefix B-tree of two levels (Bayer and Unterauer, 1977). Each node stores the common prefix of its keys, and the
-//! next four bytes of each key. A search fetches a whole key only if those four bytes match. So it rarely misses the cache,
-//! and a number costs about 12 bytes.
+//! next eight bytes of each key. A search fetches a whole key only if those eight bytes match. So it rarely misses the cache,
+//! and a number costs about 18 bytes. Four bytes are too few for keys that are made of digits.
 
 use alloc::vec::Vec;
 
@@ -57,7 +57,7 @@ impl Order {
 
     #[inline]
     pub(super) fn number(&self, position: Position) -> u32 {
-        number(self.leaf(position.rank).cells[position.at])
+        self.leaf(position.rank).cells[position.at].number
     }
 
     /// A faster [`Order::insert`] of the number 0 into an empty index. Most transactions stage one row.
@@ -66,7 +66,7 @@ impl Order {
         if !self.first.prefix.is_empty() {
             self.first.prefix = Bytes::default();
         }
-        self.first.cells.push(head(key));
+        self.first.cells.push(Cell { head: head(key), number: 0 });
     }
 
     /// Adds a number where [`Order::find`] reported its key as missing.
@@ -84,19 +84,19 @@ impl Order {
             right.insert(at - middle, added, key_of);
         }
         let index = u32::try_from(self.leaves.len()).expect("there are fewer leaves than numbers");
-        self.leaves.push(Leaf { bound: key_of(number(right.cells[0])).into(), node: right });
+        self.leaves.push(Leaf { bound: key_of(right.cells[0].number).into(), node: right });
         self.root.insert(rank, index, &|index| &self.leaves[index as usize].bound);
     }
 
     pub(super) fn remove(&mut self, Position { rank, at }: Position) -> u32 {
         let leaf = self.leaf_mut(rank);
-        let removed = number(leaf.cells.remove(at));
+        let removed = leaf.cells.remove(at).number;
         if leaf.cells.is_empty() && rank > 0 {
-            let index = number(self.root.cells.remove(rank - 1));
+            let index = self.root.cells.remove(rank - 1).number;
             // The last leaf moves into the gap.
             if let Some(last) = self.leaves.get(index as usize + 1..).and_then(<[Leaf]>::last) {
                 let moved = self.rank(&last.bound) - 1;
-                self.root.cells[moved] = self.root.cells[moved] & HEAD | u64::from(index);
+                self.root.cells[moved].number = index;
             }
             self.leaves.swap_remove(index as usize);
         }
@@ -137,14 +137,14 @@ impl Order {
     #[inline]
     fn leaf(&self, rank: usize) -> &Node {
         match rank.checked_sub(1) {
-            Some(at) => &self.leaves[number(self.root.cells[at]) as usize].node,
+            Some(at) => &self.leaves[self.root.cells[at].number as usize].node,
             None => &self.first,
         }
     }
 
     fn leaf_mut(&mut self, rank: usize) -> &mut Node {
         match rank.checked_sub(1) {
-            Some(at) => &mut self.leaves[number(self.root.cells[at]) as usize].node,
+            Some(at) => &mut self.leaves[self.root.cells[at].number as usize].node,
             None => &mut self.first,
         }
     }
@@ -154,7 +154,7 @@ impl Order {
 pub(crate) struct Cursor<'a> {
     order: &'a Order,
     rank: usize,
-    cells: core::slice::Iter<'a, u64>,
+    cells: core::slice::Iter<'a, Cell>,
     is_descending: bool,
 }
 
@@ -166,7 +166,7 @@ impl Iterator for Cursor<'_> {
         loop {
             let cell = if self.is_descending { self.cells.next_back() } else { self.cells.next() };
             if let Some(cell) = cell {
-                return Some(number(*cell));
+                return Some(cell.number);
             }
             self.rank = match self.is_descending {
                 true => self.rank.checked_sub(1)?,
@@ -182,11 +182,17 @@ impl Iterator for Cursor<'_> {
 struct Node {
     /// All keys start with this.
     prefix: Bytes,
-    /// The four bytes after the prefix in the upper half, padded with zeros. The number in the lower half.
-    cells: Vec<u64>,
+    cells: Vec<Cell>,
 }
 
-const HEAD: u64 = !0 << 32;
+/// Packed into 12 bytes.
+#[derive(Clone, Copy)]
+#[repr(Rust, packed(4))]
+struct Cell {
+    /// The eight bytes of the key that follow the prefix, padded with zeros.
+    head: u64,
+    number: u32,
+}
 
 impl Node {
     fn search(&self, key: &[u8], is_uncached: bool, key_of: KeyOf<'_, '_>) -> Result<usize, usize> {
@@ -197,16 +203,16 @@ impl Node {
         let first = if is_uncached {
             count_below(&self.cells, head)
         } else {
-            self.cells.partition_point(|cell| *cell < head)
+            self.cells.partition_point(|cell| cell.head < head)
         };
         let ties = match self.cells[first..] {
-            [_, second, ..] if second & HEAD == head => {
-                self.cells[first..].partition_point(|cell| cell & HEAD == head)
+            [_, second, ..] if second.head == head => {
+                self.cells[first..].partition_point(|cell| cell.head == head)
             }
-            [only, ..] if only & HEAD == head => 1,
+            [only, ..] if only.head == head => 1,
             _ => return Err(first),
         };
-        let found = self.cells[first..first + ties].binary_search_by(|cell| key_of(number(*cell)).cmp(key));
+        let found = self.cells[first..first + ties].binary_search_by(|cell| key_of(cell.number).cmp(key));
         found.map(|at| first + at).map_err(|at| first + at)
     }
 
@@ -215,11 +221,11 @@ impl Node {
         if self.cells.is_empty() {
             self.prefix = Bytes::default();
         } else if let [only] = self.cells[..] {
-            self.set_prefix(&key[..common_prefix(key, key_of(number(only)))], key_of);
+            self.set_prefix(&key[..common_prefix(key, key_of(only.number))], key_of);
         } else if (at == 0 || at == self.cells.len()) && !key.starts_with(&self.prefix) {
             self.set_prefix(&key[..common_prefix(key, &self.prefix)], key_of);
         }
-        self.cells.insert(at, head(&key[self.prefix.len()..]) | u64::from(added));
+        self.cells.insert(at, Cell { head: head(&key[self.prefix.len()..]), number: added });
     }
 
     fn split_off(&mut self, at: usize, key_of: KeyOf<'_, '_>) -> Self {
@@ -233,10 +239,10 @@ impl Node {
     /// Fewer keys may have a longer common prefix.
     fn extend_prefix(&mut self, key_of: KeyOf<'_, '_>) {
         let Some((first, last)) = self.cells.first().zip(self.cells.last()) else { return };
-        let (first, last) = (key_of(number(*first)), key_of(number(*last)));
+        let (first, last) = (key_of(first.number), key_of(last.number));
         let common = common_prefix(first, last);
-        // A new prefix costs a fetch of each key. It pays only if many keys have the same four bytes.
-        let ties = || self.cells.windows(2).filter(|pair| (pair[0] ^ pair[1]) & HEAD == 0).count();
+        // A new prefix costs a fetch of each key. It pays only if many keys have the same head.
+        let ties = || self.cells.windows(2).filter(|pair| pair[0].head == pair[1].head).count();
         if common > self.prefix.len() && ties() > self.cells.len() / 32 {
             self.set_prefix(&first[..common], key_of);
         }
@@ -245,7 +251,7 @@ impl Node {
     fn set_prefix(&mut self, prefix: &[u8], key_of: KeyOf<'_, '_>) {
         self.prefix = prefix.into();
         for cell in &mut self.cells {
-            *cell = head(&key_of(number(*cell))[prefix.len()..]) | *cell & !HEAD;
+            cell.head = head(&key_of(cell.number)[prefix.len()..]);
         }
     }
 }
@@ -255,27 +261,21 @@ impl Node {
 /// Each round compares seven cells that do not depend on each other. The processor loads them together, so a search
 /// waits for memory about twice, where a binary search would wait five times.
 #[inline]
-fn count_below(mut cells: &[u64], head: u64) -> usize {
+fn count_below(mut cells: &[Cell], head: u64) -> usize {
     let mut skipped = 0;
     while cells.len() >= 8 {
         let step = cells.len() / 8;
-        let below = (1..8).map(|part| usize::from(cells[part * step - 1] < head)).sum::<usize>();
+        let below = (1..8).map(|part| usize::from(cells[part * step - 1].head < head)).sum::<usize>();
         cells = &cells[below * step..if below == 7 { cells.len() } else { (below + 1) * step }];
         skipped += below * step;
     }
-    skipped + cells.iter().map(|cell| usize::from(*cell < head)).sum::<usize>()
-}
-
-#[allow(clippy::cast_possible_truncation, reason = "the number is the lower half")]
-const fn number(cell: u64) -> u32 {
-    cell as u32
+    skipped + cells.iter().map(|cell| usize::from(cell.head < head)).sum::<usize>()
 }
 
 #[inline]
 fn head(rest: &[u8]) -> u64 {
-    let head =
-        rest.first_chunk().copied().unwrap_or_else(|| core::array::from_fn(|at| *rest.get(at).unwrap_or(&0)));
-    u64::from(u32::from_be_bytes(head)) << 32
+    let short = || rest.iter().rev().fold(0, |head, byte| head >> 8 | u64::from(*byte) << 56);
+    rest.first_chunk().copied().map_or_else(short, u64::from_be_bytes)
 }
 
 #[cfg(test)]
@@ -294,7 +294,7 @@ mod tests {
     impl Arbitrary for Key {
         fn arbitrary(g: &mut Gen) -> Self {
             let stem: &[u8] = g.choose(&[&b""[..], b"m", b"map\0", b"map\0some element"]).unwrap();
-            let length = usize::arbitrary(g) % 8;
+            let length = usize::arbitrary(g) % 12;
             let tail = (0..length).map(|_| *g.choose(&[0, 0, 1, 128, 255]).unwrap());
             Self(stem.iter().copied().chain(tail).collect())
         }
@@ -312,9 +312,9 @@ mod tests {
 
     properties! {
         fn the_wide_search_agrees_with_a_binary_search(cells: Vec<u8>, head: u8) -> bool {
-            let mut cells: Vec<u64> = cells.into_iter().map(u64::from).collect();
-            cells.sort_unstable();
-            count_below(&cells, head.into()) == cells.partition_point(|cell| *cell < head.into())
+            let mut cells: Vec<Cell> = cells.into_iter().map(|head| Cell { head: head.into(), number: 0 }).collect();
+            cells.sort_unstable_by_key(|cell| cell.head);
+            count_below(&cells, head.into()) == cells.partition_point(|cell| cell.head < head.into())
         }
 
         fn it_agrees_with_a_sorted_map(keys: Vec<Key>, steps: Vec<u32>) -> bool {
