@@ -99,8 +99,10 @@ struct Expected<'a>(&'a [u8]);
 impl Flavor for Expected<'_> {
     type Output = bool;
 
+    #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.try_extend(&[byte])
+        let expected = self.0.split_off_first().filter(|expected| **expected == byte);
+        expected.map(drop).ok_or(postcard::Error::SerializeBufferFull)
     }
 
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
