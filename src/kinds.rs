@@ -5,18 +5,16 @@
 //! is a mistake. So only the first write of an object is checked. An object that has rows, from any device, is always
 //! writable. So is a table that has adopted the map at its path.
 
-use std::ops::ControlFlow;
-
 use rejoin_core::crdt::MvRegisterView;
 use rejoin_core::engine::Transaction;
-use rejoin_core::row::{Kind, Object, ReadRows};
+use rejoin_core::row::{Kind, Object};
 use rejoin_net::replica::Storage;
 
 use crate::{Error, Result};
 
 /// Rejects the first write of an object if another kind has rows at its path.
 pub(crate) fn check_first(rows: &Transaction<'_, Storage>, object: &Object) -> Result<()> {
-    if has_rows(rows, object)? {
+    if rows.has_rows(object)? {
         return Ok(());
     }
     let row = object.row(&[])?;
@@ -27,7 +25,7 @@ pub(crate) fn check_first(rows: &Transaction<'_, Storage>, object: &Object) -> R
                 (kind, row.kind()) == (Kind::LWW_MAP, Kind::TABLE) && is_adopted(rows, row.path())?,
             )
         };
-        if has_rows(rows, &Object::new(kind, row.path())?)? && !is_successor()? {
+        if rows.has_rows(&Object::new(kind, row.path())?)? && !is_successor()? {
             return Err(Error::WrongKind { path: row.path().to_owned(), is: kind, asked: row.kind() });
         }
     }
@@ -41,13 +39,4 @@ pub(crate) fn adoption(table: &str) -> Result<MvRegisterView> {
 
 fn is_adopted(rows: &Transaction<'_, Storage>, table: &str) -> Result<bool> {
     Ok(!adoption(table)?.values(rows)?.is_empty())
-}
-
-fn has_rows(rows: &Transaction<'_, Storage>, object: &Object) -> Result<bool> {
-    let mut found = false;
-    rows.scan(object, &[], &mut |_, _| {
-        found = true;
-        ControlFlow::Break(())
-    })?;
-    Ok(found)
 }

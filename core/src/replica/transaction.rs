@@ -58,6 +58,24 @@ impl<'a, S: Store> Transaction<'a, S> {
         [self.reader.recent_rows(), &self.recent]
     }
 
+    /// Whether an object has a row that reads can see.
+    pub fn has_rows(&self, object: &Object) -> Result<bool, WriteError> {
+        let mut is_found = false;
+        // Most writes follow a write of the same object. That row is still in memory, and a scan would read the store.
+        if let Some(key) =
+            self.reader.overlay.newest_row().filter(|key| key.as_bytes().starts_with(object.prefix()))
+        {
+            self.peek(key, &mut |live| is_found = !live.is_empty())?;
+        }
+        if !is_found {
+            self.scan(object, &[], &mut |_, _| {
+                is_found = true;
+                ControlFlow::Break(())
+            })?;
+        }
+        Ok(is_found)
+    }
+
     /// Sets whether [`Self::drop_unchanged`] keeps the puts that follow.
     pub const fn force(&mut self, forces: bool) {
         self.forces = forces;

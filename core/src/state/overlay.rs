@@ -236,6 +236,11 @@ impl<S: Store> Overlay<S> {
         self.open.rows.get(key).or_else(|| self.committing.as_ref()?.rows.get(key))
     }
 
+    /// The row that has entered the next commit last.
+    pub(crate) fn newest_row(&self) -> Option<&RowKey> {
+        self.open.rows.keys().next_back()
+    }
+
     #[inline]
     pub(crate) fn stored_row(&self, key: &RowKey) -> Result<Vec<Entry>, StoreError> {
         let stored = self.store.get(Table::Rows, key.as_bytes())?;

@@ -96,7 +96,7 @@ impl<V> RowMap<V> {
     }
 
     /// All keys, in the order of their insertion.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = &RowKey> {
+    pub(crate) fn keys(&self) -> impl DoubleEndedIterator<Item = &RowKey> {
         self.rows.iter().map(|row| &row.0)
     }
 

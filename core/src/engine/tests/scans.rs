@@ -181,3 +181,23 @@ fn the_time_of_a_transaction_is_that_of_its_entries() {
         layers.act(&act);
     }
 }
+
+/// The answer comes from the newest row in memory, but only while that row is live and belongs to the object.
+#[test]
+fn an_object_has_rows_until_the_last_is_removed() {
+    let mut engine = engine(1, 1, 0, MemoryStore::new());
+    let [object, other] = ["t", "t2"].map(|path| Object::new(Kind(200), path).unwrap());
+    (1..=2).for_each(|row| write(&mut engine, row, "pending"));
+    for (row, has_others) in [(2, true), (1, false)] {
+        let removed = engine.write(NOW, |tx| {
+            assert!(tx.has_rows(&object)? && !tx.has_rows(&other)?);
+            tx.remove(object.row(&[row]).unwrap())?;
+            tx.has_rows(&object)
+        });
+        assert_eq!(removed.unwrap().0, has_others);
+    }
+    write(&mut engine, 3, "pending");
+    let removed =
+        engine.write(NOW, |tx| tx.remove(object.row(&[3]).unwrap()).and_then(|()| tx.has_rows(&object)));
+    assert!(!removed.unwrap().0);
+}
