@@ -31,7 +31,7 @@ impl Tables {
 
     pub(super) fn count(&self, table: Table) -> Result<u64, StoreError> {
         let reader = self.reader(table);
-        if reader.is_packed() { entry_count(&self.store, table) } else { guard(|| reader.table().len()) }
+        if reader.room().is_some() { entry_count(&self.store, table) } else { guard(|| reader.table().len()) }
     }
 }
 
@@ -177,7 +177,7 @@ pub(super) fn create_tables(transaction: &WriteTransaction, layout: Layout) -> R
     open(HOST)?;
     for table in Table::ALL {
         open(layout.definition(table))?;
-        if layout.packs(table) {
+        if layout.packs(table).is_some() {
             set(&mut open(STORE)?, &count_key(table), Some(&0_u64.to_be_bytes()))?;
         }
     }

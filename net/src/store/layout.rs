@@ -4,6 +4,7 @@ use redb::{ReadableTable, TableDefinition, TableHandle};
 use rejoin_core::store::{StoreError, Table};
 
 use super::error::guard;
+use super::pack::Room;
 
 pub(super) type Bytes = &'static [u8];
 pub(super) type Definition = TableDefinition<'static, Bytes, Bytes>;
@@ -31,8 +32,15 @@ pub(super) enum Layout {
 }
 
 impl Layout {
-    pub(super) const fn packs(self, table: Table) -> bool {
-        matches!((self, table), (Self::Packed, Table::Rows | Table::Dots | Table::Stage))
+    /// The room for each pack of a table, if the table is packed.
+    pub(super) const fn packs(self, table: Table) -> Option<Room> {
+        match (self, table) {
+            // Changing one entry rewrites its pack.
+            (Self::Packed, Table::Rows | Table::Dots) => Some(Room::pages(1)),
+            // The stage is written and read in order. Larger packs need fewer system calls.
+            (Self::Packed, Table::Stage) => Some(Room::pages(8)),
+            _ => None,
+        }
     }
 
     pub(super) const fn definition(self, table: Table) -> Definition {

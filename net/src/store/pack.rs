@@ -1,20 +1,29 @@
 //! A pack: neighbouring entries of a table in one redb value, stored under the key of its last entry.
 //!
 //! Each entry omits what it shares with the entry before it: the start of its key, the start of its value, and one later
-//! run of its value. A pack fills at most one page, unless it has only one entry. docs/format.md describes the bytes.
+//! run of its value. A pack fits into its [`Room`], unless it has only one entry. docs/format.md describes the bytes.
 
 use rejoin_core::store::StoreError;
 
-/// The room for a pack and its key: a page of redb, less its header and two offsets.
-const ROOM: usize = 4096 - 12;
 /// The first byte of a pack whose entries have runs. Earlier packs start with 0, and are still read.
 const HAS_RUNS: u8 = 1;
 /// A run starts at most this far after the shared start. That passes a dot's hash, or a row's seq.
 const RUN_GAP: usize = 32;
 
-/// Returns whether a pack exceeds a page. Such a pack has only one entry.
-pub(super) const fn is_large(last: &[u8], bytes: &[u8]) -> bool {
-    last.len() + bytes.len() > ROOM
+/// The bytes for a pack and its key.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Room(usize);
+
+impl Room {
+    /// Pages of redb, less a header and two offsets. redb allocates pages in powers of two.
+    pub(super) const fn pages(count: usize) -> Self {
+        Self(count * 4096 - 12)
+    }
+
+    /// Returns whether a pack is too large. Such a pack has only one entry.
+    pub(super) const fn is_exceeded(self, last: &[u8], bytes: &[u8]) -> bool {
+        last.len() + bytes.len() > self.0
+    }
 }
 
 pub(super) fn malformed() -> StoreError {
@@ -43,18 +52,20 @@ impl Unpacker {
         if self.at == bytes.len() {
             return if self.at > 0 && self.key == last { Ok(false) } else { Err(malformed()) };
         }
-        self.read(bytes).map(|()| true).ok_or_else(malformed)
+        self.read(bytes, None).ok_or_else(malformed)
     }
 
     /// Moves forward to the first entry from `key` on. The key must not be above `last`.
     pub(super) fn seek(&mut self, key: &[u8], bytes: &[u8]) -> Result<(), StoreError> {
         while self.at == 0 || self.key.as_slice() < key {
-            self.read(bytes).ok_or_else(malformed)?;
+            self.read(bytes, None).ok_or_else(malformed)?;
         }
         Ok(())
     }
 
-    fn read(&mut self, bytes: &[u8]) -> Option<()> {
+    /// Moves to the next entry, if its key is below `end`. Returns `None` if the bytes are malformed.
+    #[inline]
+    fn read(&mut self, bytes: &[u8], end: Option<&[u8]>) -> Option<bool> {
         let has_runs = bytes.first() == Some(&HAS_RUNS);
         let mut rest = bytes.get(self.at.max(has_runs.into())..)?;
         let (key_shared, key_rest) = (take_number(&mut rest)?, take_number(&mut rest)?);
@@ -70,13 +81,16 @@ impl Unpacker {
         if (self.at > 0 && !ascends) || run_end > self.value.len() {
             return None;
         }
+        if end.is_some_and(|end| (&self.key[..key_shared], key) >= end.split_at(key_shared.min(end.len()))) {
+            return Some(false);
+        }
         self.key.truncate(key_shared);
         self.key.extend_from_slice(key);
         self.value[value_shared..][..gap].copy_from_slice(before_run);
         self.value.truncate(run_end);
         self.value.extend_from_slice(after_run);
         self.at = bytes.len() - rest.len();
-        Some(())
+        Some(true)
     }
 }
 
@@ -93,13 +107,30 @@ pub(super) struct Packer {
     bytes: Vec<u8>,
     key: Vec<u8>,
     value: Vec<u8>,
+    room: Room,
     /// A pack of this many bytes takes no more entries.
     enough: usize,
 }
 
 impl Packer {
-    pub(super) const fn new() -> Self {
-        Self { done: Vec::new(), bytes: Vec::new(), key: Vec::new(), value: Vec::new(), enough: ROOM }
+    pub(super) const fn new(room: Room) -> Self {
+        Self { done: Vec::new(), bytes: Vec::new(), key: Vec::new(), value: Vec::new(), room, enough: room.0 }
+    }
+
+    /// Starts with the entries of an old pack that are below `end`, if their bytes can be copied. Returns the position after the copy.
+    pub(super) fn push_start(&mut self, bytes: &[u8], end: &[u8]) -> Result<Unpacker, StoreError> {
+        let mut entry = Unpacker::default();
+        while entry.at < bytes.len() && entry.read(bytes, Some(end)).ok_or_else(malformed)? {}
+        let start = &bytes[..entry.at];
+        // The pack may end here, and this key may be longer than the old last one.
+        if start.first() != Some(&HAS_RUNS) || self.room.is_exceeded(&entry.key, start) {
+            return Ok(Unpacker::default());
+        }
+        self.bytes.reserve(self.room.0);
+        self.bytes.extend_from_slice(start);
+        self.key.clone_from(&entry.key);
+        self.value.clone_from(&entry.value);
+        Ok(entry)
     }
 
     pub(super) fn push(&mut self, key: &[u8], value: &[u8]) {
@@ -108,7 +139,7 @@ impl Packer {
         let (gap, run) = shared_run(&self.value[value_shared..], value_rest);
         let before = self.bytes.len();
         if before == 0 {
-            self.bytes.reserve(ROOM);
+            self.bytes.reserve(self.room.0);
             self.bytes.push(HAS_RUNS);
         }
         for number in [key_shared, key_rest.len(), value_shared, value_rest.len() - run, run] {
@@ -118,7 +149,7 @@ impl Packer {
             put_number(&mut self.bytes, gap);
         }
         let size = self.bytes.len() + key_rest.len() + value_rest.len() - run + key.len();
-        if before > 0 && (size > ROOM || before >= self.enough) {
+        if before > 0 && (size > self.room.0 || before >= self.enough) {
             self.bytes.truncate(before);
             self.close();
             return self.push(key, value);
@@ -128,7 +159,7 @@ impl Packer {
         self.bytes.extend_from_slice(&value_rest[gap + run..]);
         self.key.truncate(key_shared);
         self.key.extend_from_slice(key_rest);
-        if size >= ROOM {
+        if size >= self.room.0 {
             return self.close();
         }
         self.value.truncate(value_shared);
@@ -146,7 +177,7 @@ impl Packer {
         let rest = &bytes[entry.at..];
         if bytes[0] == HAS_RUNS
             && !self.bytes.is_empty()
-            && self.bytes.len() + rest.len() + last.len() <= ROOM
+            && self.bytes.len() + rest.len() + last.len() <= self.room.0
         {
             self.bytes.extend_from_slice(rest);
             last.clone_into(&mut self.key);
@@ -176,18 +207,18 @@ impl Packer {
     /// Returns the packs, with the last two equally full. Otherwise each insert into a full pack would split off a
     /// pack of one entry.
     pub(super) fn finish_evenly(self) -> Result<Vec<Pack>, StoreError> {
-        let mut packs = self.finish();
+        let (room, mut packs) = (self.room, self.finish());
         let Some(pair) = packs.last_chunk::<2>() else { return Ok(packs) };
-        if pair.iter().any(|pack| is_large(&pack.last, &pack.bytes)) {
+        if pair.iter().any(|pack| room.is_exceeded(&pack.last, &pack.bytes)) {
             return Ok(packs);
         }
-        let mut even = Self { enough: (pair[0].bytes.len() + pair[1].bytes.len()) / 2, ..Self::new() };
+        let mut even = Self { enough: (pair[0].bytes.len() + pair[1].bytes.len()) / 2, ..Self::new(room) };
         for pack in pair {
             let mut entry = Unpacker::default();
             while entry.advance(&pack.last, &pack.bytes)? {
                 even.push(&entry.key, &entry.value);
                 if !even.done.is_empty() {
-                    even.enough = ROOM;
+                    even.enough = room.0;
                 }
             }
         }
@@ -238,6 +269,8 @@ mod tests {
 
     use super::*;
 
+    const PAGE: Room = Room::pages(1);
+
     type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
     fn unpacked(last: &[u8], bytes: &[u8]) -> Result<Entries, StoreError> {
@@ -250,7 +283,7 @@ mod tests {
 
     #[test]
     fn the_bytes_are_as_documented() {
-        let mut packer = Packer::new();
+        let mut packer = Packer::new(PAGE);
         packer.push(b"ab", b"one");
         packer.push(b"ac", b"only this");
         packer.push(b"ad", b"once this is");
@@ -264,7 +297,7 @@ mod tests {
     #[test]
     fn a_pack_without_runs_is_read_and_rewritten() {
         let (old, mut entry, mut packer) =
-            (b"\0\x02\0\x03abone\x01\x01\x02\x02cly", Unpacker::default(), Packer::new());
+            (b"\0\x02\0\x03abone\x01\x01\x02\x02cly", Unpacker::default(), Packer::new(PAGE));
         let entries = vec![(b"ab".to_vec(), b"one".to_vec()), (b"ac".to_vec(), b"only".to_vec())];
         assert_eq!(unpacked(b"ac", old), Ok(entries.clone()));
         entry.seek(b"ab", old).expect("sound");
@@ -273,8 +306,24 @@ mod tests {
     }
 
     #[test]
+    fn the_start_of_a_pack_is_copied_unless_its_last_key_does_not_fit() {
+        let (long, mut packer) = ([b'b'; 1000], Packer::new(Room::pages(2)));
+        packer.push(b"a", &[7; 2500]);
+        packer.push(&long, b"");
+        packer.push(b"c", b"");
+        let old = packer.finish().remove(0);
+        assert!(!PAGE.is_exceeded(&old.last, &old.bytes));
+        let copied = |end: &[u8]| {
+            let mut packer = Packer::new(PAGE);
+            packer.push_start(&old.bytes, end).expect("sound");
+            packer.finish().pop().map(|pack| unpacked(&pack.last, &pack.bytes).expect("sound").len())
+        };
+        assert_eq!([&b"a"[..], b"b", &long, b"c", b"d"].map(copied), [None, Some(1), Some(1), None, Some(3)]);
+    }
+
+    #[test]
     fn a_flipped_bit_gives_ascending_keys_or_an_error() {
-        let mut packer = Packer::new();
+        let mut packer = Packer::new(PAGE);
         let value = |n: u16| [&[7], &n.to_le_bytes()[..], &vec![7; usize::from(n) * 4]].concat();
         (0..40_u16).for_each(|n| packer.push(&(n * 50).to_be_bytes(), &value(n)));
         let Pack { last, bytes } = packer.finish().remove(0);
@@ -299,12 +348,12 @@ mod tests {
                 (key.into_iter().map(u8::from).collect(), value)
             };
             let entries: BTreeMap<Vec<u8>, Vec<u8>> = given.into_iter().map(entry).collect();
-            let mut packer = Packer::new();
+            let mut packer = Packer::new(PAGE);
             entries.iter().for_each(|(key, value)| packer.push(key, value));
             let packs = if evenly { packer.finish_evenly().expect("sound") } else { packer.finish() };
             let found = packs.iter().flat_map(|pack| {
                 let found = unpacked(&pack.last, &pack.bytes).expect("sound");
-                assert!(found.len() == 1 || !is_large(&pack.last, &pack.bytes));
+                assert!(found.len() == 1 || !PAGE.is_exceeded(&pack.last, &pack.bytes));
                 found
             });
             found.eq(entries)

@@ -46,15 +46,15 @@ impl Remains {
         let backend = AsClosed(Mutex::new(file));
         let database = guard(|| builder.open_read_only_with_backend(backend).map_err(redb::Error::from));
         let database = database.map_err(damaged)?;
-        let open = |table: Definition, is_packed| {
+        let open = |table: Definition, room| {
             let opened =
                 guard(|| -> Result<_, redb::Error> { Ok(database.begin_read()?.open_table(table)?) });
-            opened.map(|opened| TableReader::new(opened, is_packed))
+            opened.map(|opened| TableReader::new(opened, room))
         };
         // Try each table in both layouts, because the table that shows the layout may be the damaged one.
         let open_in = |layout: Layout, table| open(layout.definition(table), layout.packs(table));
         let either = |table| open_in(Layout::Packed, table).or_else(|_| open_in(Layout::Plain, table));
-        let (tables, host) = (Table::ALL.map(either).into(), open(HOST, false));
+        let (tables, host) = (Table::ALL.map(either).into(), open(HOST, None));
         Ok(Self { tables, host, _database: database })
     }
 

@@ -8,7 +8,7 @@ use rejoin_core::store::{StoreError, Visit};
 
 use super::error::guard;
 use super::layout::Bytes;
-use super::pack::{Unpacker, is_large, malformed};
+use super::pack::{Room, Unpacker, malformed};
 
 /// A key and a value of redb.
 pub(super) type Pair<'a> = (AccessGuard<'a, Bytes>, AccessGuard<'a, Bytes>);
@@ -16,16 +16,17 @@ pub(super) type Pair<'a> = (AccessGuard<'a, Bytes>, AccessGuard<'a, Bytes>);
 pub(super) struct TableReader<T> {
     table: T,
     /// Only for a packed table.
-    cursor: Option<Mutex<Cursor>>,
+    room: Option<Room>,
+    cursor: Mutex<Cursor>,
 }
 
 impl<T: ReadableTable<Bytes, Bytes>> TableReader<T> {
-    pub(super) fn new(table: T, is_packed: bool) -> Self {
-        Self { table, cursor: is_packed.then(Mutex::default) }
+    pub(super) fn new(table: T, room: Option<Room>) -> Self {
+        Self { table, room, cursor: Mutex::default() }
     }
 
-    pub(super) const fn is_packed(&self) -> bool {
-        self.cursor.is_some()
+    pub(super) const fn room(&self) -> Option<Room> {
+        self.room
     }
 
     pub(super) const fn table(&self) -> &T {
@@ -34,23 +35,25 @@ impl<T: ReadableTable<Bytes, Bytes>> TableReader<T> {
 
     /// Returns the table for writing, and forgets what was read from it.
     pub(super) fn table_mut(&mut self) -> &mut T {
-        self.cursor = self.is_packed().then(Mutex::default);
+        self.cursor = Mutex::default();
         &mut self.table
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        match self.cursor.as_ref().map(Mutex::try_lock) {
-            None => guard(|| self.table.get(key).map(|found| found.map(|value| value.value().to_vec()))),
-            Some(Ok(mut cursor)) => cursor.get(&self.table, key),
+        let Some(room) = self.room else {
+            return guard(|| self.table.get(key).map(|found| found.map(|value| value.value().to_vec())));
+        };
+        match self.cursor.try_lock() {
+            Ok(mut cursor) => cursor.get(&self.table, room, key),
             // Another thread is using the cursor.
-            Some(Err(_)) => Cursor::default().get(&self.table, key),
+            Err(_) => Cursor::default().get(&self.table, room, key),
         }
     }
 
     pub(super) fn scan(&self, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         let pairs = guard(|| self.table.range::<&[u8]>(first..))?;
         let ascends = |previous: &[u8], key: &[u8]| previous < key;
-        if !self.is_packed() {
+        if self.room.is_none() {
             return walk(pairs, ascends, |_, key, value| Ok(visit(key, value)));
         }
         let mut entry = Unpacker::default();
@@ -71,12 +74,13 @@ impl<T: ReadableTable<Bytes, Bytes>> TableReader<T> {
 
     pub(super) fn scan_back(&self, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         let descends = |previous: &[u8], key: &[u8]| previous > key;
-        if !self.is_packed() {
+        let Some(room) = self.room else {
             let pairs = guard(|| self.table.range::<&[u8]>(..end))?;
             return walk(pairs.rev(), descends, |_, key, value| Ok(visit(key, value)));
-        }
+        };
         // The pack that would hold `end` may start below it.
-        let top = pack_of(&self.table, end)?.filter(|(last, bytes)| !is_large(last.value(), bytes.value()));
+        let top =
+            pack_of(&self.table, end)?.filter(|(last, bytes)| !room.is_exceeded(last.value(), bytes.value()));
         let top = top.as_ref().map_or(Bound::Excluded(end), |(last, _)| Bound::Included(last.value()));
         let pairs = guard(|| self.table.range::<&[u8]>((Bound::Unbounded, top)))?;
         let (mut end, mut entry) = (end.to_vec(), Unpacker::default());
@@ -129,6 +133,7 @@ impl Cursor {
     fn get(
         &mut self,
         table: &impl ReadableTable<Bytes, Bytes>,
+        room: Room,
         key: &[u8],
     ) -> Result<Option<Vec<u8>>, StoreError> {
         // An error leaves the place unknown.
@@ -138,7 +143,7 @@ impl Cursor {
             place = Place::AfterAll;
             if let Some((last, bytes)) = pack_of(table, key)? {
                 let (last, bytes) = (last.value(), bytes.value());
-                if is_large(last, bytes) {
+                if room.is_exceeded(last, bytes) {
                     return if last == key { only_value(last, bytes).map(Some) } else { Ok(None) };
                 }
                 last.clone_into(&mut self.last);

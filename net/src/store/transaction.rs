@@ -8,7 +8,7 @@ use rejoin_core::store::{Store, StoreError, Table, Visit, WriteStore};
 use super::buffered_backend::BufferedBackend;
 use super::error::failed;
 use super::layout::{Bytes, Layout, STORE, count_key, entry_count};
-use super::pack::{Packer, Unpacker, is_large};
+use super::pack::{Packer, Room, Unpacker};
 use super::pending::{Change, Pending};
 use super::table::{TableReader, pack_of};
 
@@ -76,7 +76,7 @@ impl<'a> Transaction<'a> {
         // After a failure, a large merge would fill memory with buffered writes.
         self.backend.failure().map_or(Ok(()), Err)?;
         let mut open = self.open(table)?.borrow_mut();
-        if !open.reader.is_packed() {
+        if open.reader.room().is_none() {
             return set(open.reader.table_mut(), key, value);
         }
         open.pending.set(key, value);
@@ -86,10 +86,11 @@ impl<'a> Transaction<'a> {
 
 impl Open<'_> {
     fn flush(&mut self) -> Result<(), StoreError> {
+        let Some(room) = self.reader.room() else { return Ok(()) };
         let (table, sorted) = (self.reader.table_mut(), self.pending.sorted());
         let mut changes = sorted.as_slice();
         while !changes.is_empty() {
-            self.added += rewrite_pack(table, &mut changes)?;
+            self.added += rewrite_pack(table, room, &mut changes)?;
         }
         self.pending.clear();
         Ok(())
@@ -106,7 +107,11 @@ pub(super) fn set(table: &mut WriteTable<'_>, key: &[u8], value: Option<&[u8]>) 
 
 /// Takes the first of the sorted changes and all others for the same pack, and applies them. Returns the change in the
 /// number of entries.
-fn rewrite_pack(table: &mut WriteTable<'_>, changes: &mut &[Change<'_>]) -> Result<i64, StoreError> {
+fn rewrite_pack(
+    table: &mut WriteTable<'_>,
+    room: Room,
+    changes: &mut &[Change<'_>],
+) -> Result<i64, StoreError> {
     let mut found = pack_of(&*table, changes[0].0)?;
     let is_append = found.is_none();
     let count = match &found {
@@ -120,8 +125,8 @@ fn rewrite_pack(table: &mut WriteTable<'_>, changes: &mut &[Change<'_>]) -> Resu
     }
     let old = found.as_ref().map(|(last, bytes)| (last.value(), bytes.value()));
     // A large pack shares its page with no new entry, so it stays unless its own entry changes.
-    let old = old.filter(|(last, bytes)| !is_large(last, bytes) || taken[count - 1].0 == *last);
-    let (packer, added) = merged(old, taken)?;
+    let old = old.filter(|(last, bytes)| !room.is_exceeded(last, bytes) || taken[count - 1].0 == *last);
+    let (packer, added) = merged(room, old, taken)?;
     let mut packs = if is_append { packer.finish() } else { packer.finish_evenly()? };
     let stale = old.map(|(last, _)| last.to_vec()).filter(|last| packs.iter().all(|pack| pack.last != *last));
     packs.retain(|pack| old != Some((&pack.last, &pack.bytes)));
@@ -132,8 +137,14 @@ fn rewrite_pack(table: &mut WriteTable<'_>, changes: &mut &[Change<'_>]) -> Resu
 }
 
 /// Packs the entries of an old pack with changes applied. Also returns the change in the number of entries.
-fn merged(old: Option<(&[u8], &[u8])>, changes: &[Change<'_>]) -> Result<(Packer, i64), StoreError> {
-    let (mut packer, mut entry, mut added) = (Packer::new(), Unpacker::default(), 0);
+fn merged(
+    room: Room,
+    old: Option<(&[u8], &[u8])>,
+    changes: &[Change<'_>],
+) -> Result<(Packer, i64), StoreError> {
+    let (mut packer, mut added) = (Packer::new(room), 0);
+    let mut entry =
+        old.map(|(_, bytes)| packer.push_start(bytes, changes[0].0)).transpose()?.unwrap_or_default();
     let advance = |entry: &mut Unpacker| old.map_or(Ok(false), |(last, bytes)| entry.advance(last, bytes));
     let mut has_entry = advance(&mut entry)?;
     for (key, value) in changes {

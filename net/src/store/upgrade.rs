@@ -52,10 +52,10 @@ fn move_tables(transaction: &WriteTransaction, backend: &BufferedBackend) -> Res
     transaction.rename_table(META, Layout::Packed.definition(Table::Meta)).map_err(failed)?;
     create_tables(transaction, Layout::Packed)?;
     let mut packed = Transaction::on(transaction, Layout::Packed, backend);
-    for table in Table::ALL.into_iter().filter(|table| Layout::Packed.packs(*table)) {
+    for table in Table::ALL.into_iter().filter(|table| Layout::Packed.packs(*table).is_some()) {
         let plain = Layout::Plain.definition(table);
         let mut copied = Ok(());
-        TableReader::new(transaction.open_table(plain).map_err(failed)?, false).scan(
+        TableReader::new(transaction.open_table(plain).map_err(failed)?, None).scan(
             &[],
             &mut |key, value| {
                 copied = packed.put(table, key, value);

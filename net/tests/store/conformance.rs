@@ -111,7 +111,7 @@ fn counting_reads_no_entries() {
     let counted = disk.state().reads;
     assert!(counted - before <= 4, "{} pages read to count", counted - before);
     assert_eq!(scanned(&store, Table::Stage, &[], false, usize::MAX).len(), 5000);
-    assert!(disk.state().reads - counted > 100, "reading all is another matter");
+    assert!(disk.state().reads - counted > 40, "reading all is another matter");
 }
 
 #[test]

@@ -22,44 +22,44 @@ fn key(number: usize) -> Vec<u8> {
 }
 
 /// Changes a run of neighbouring keys, or scattered keys. Some values are about as large as a page.
-fn changes(random: &mut Random) -> Vec<Change> {
+fn changes(table: Table, random: &mut Random) -> Vec<Change> {
     let (start, count) = (random.below(KEYS), [1, 5, 60, 700][random.below(4)]);
     let (step, removals) = ([1, 1, 37, KEYS - 1][random.below(4)], [0, 0, 3, 10][random.below(4)]);
     let change = |at| {
         let length = if random.below(40) == 0 { 3900 + random.below(400) } else { random.below(150) };
         let value = [vec![7; length / 2], random.bytes(length % 9), vec![8; length / 2]].concat();
-        (Table::Rows, key((start + at * step) % KEYS), (random.below(10) >= removals).then_some(value))
+        (table, key((start + at * step) % KEYS), (random.below(10) >= removals).then_some(value))
     };
     (0..count).map(change).collect()
 }
 
 /// Looks up a run of keys upwards and downwards, and scans from one of them.
-fn answers(store: &impl Store, random: &mut Random) -> Vec<u8> {
+fn answers(store: &impl Store, table: Table, random: &mut Random) -> Vec<u8> {
     let start = random.below(KEYS);
     let run = (start..start + 70).step_by(1 + random.below(9));
-    let found = run.clone().chain(run.rev()).map(|number| store.get(Table::Rows, &key(number)).unwrap());
+    let found = run.clone().chain(run.rev()).map(|number| store.get(table, &key(number)).unwrap());
     let scans = [false, true].map(|back| {
-        (random.below(3) == 0).then(|| scanned(store, Table::Rows, &key(start), back, 1 + random.below(200)))
+        (random.below(3) == 0).then(|| scanned(store, table, &key(start), back, 1 + random.below(200)))
     });
     rejoin_core::codec::encode(&(found.collect::<Vec<_>>(), scans))
 }
 
 /// Writes and reads in turn within one transaction, and stores a hash of the answers.
 #[derive(Debug)]
-struct Mixed(u64);
+struct Mixed(Table, u64);
 
 impl Merge for Mixed {
     fn run(&self, mut transaction: &mut dyn WriteStore) -> Result<Merged, StoreError> {
-        let (mut random, mut seen) = (Random(self.0), blake3::Hasher::new());
+        let (table, mut random, mut seen) = (self.0, Random(self.1), blake3::Hasher::new());
         for _ in 0..6 {
-            Commit::new(0, changes(&mut random)).write(transaction)?;
-            seen.update(&answers(&&mut transaction, &mut random));
+            Commit::new(0, changes(table, &mut random)).write(transaction)?;
+            seen.update(&answers(&&mut transaction, table, &mut random));
         }
         // A visitor may read the table that it visits.
         let reader: &dyn WriteStore = transaction;
-        reader.scan(Table::Rows, &[], &mut |key, value| {
-            assert_eq!(reader.get(Table::Rows, key).unwrap().as_deref(), Some(value));
-            reader.scan_back(Table::Rows, key, &mut |_, _| panic!("it is the first key")).unwrap();
+        reader.scan(table, &[], &mut |key, value| {
+            assert_eq!(reader.get(table, key).unwrap().as_deref(), Some(value));
+            reader.scan_back(table, key, &mut |_, _| panic!("it is the first key")).unwrap();
             ControlFlow::Break(())
         })?;
         transaction.put(Table::Log, b"seen", seen.finalize().as_bytes()).map(|()| Merged::default())
@@ -72,20 +72,32 @@ impl Merge for Mixed {
 
 #[test]
 fn a_table_of_many_packs_answers_like_the_store_in_memory() {
+    compare_with_memory(Table::Rows, sample_or(80, 3000));
+}
+
+#[test]
+fn the_larger_packs_of_the_stage_answer_like_the_store_in_memory() {
+    compare_with_memory(Table::Stage, sample_or(20, 1000));
+}
+
+fn compare_with_memory(table: Table, commits: u64) {
     let mut random = Random(setting("REJOIN_SEED", 51));
     let ((mut store, writer), mut model) = (open(&TestDisk::new(Vec::new())), MemoryStore::new());
-    for id in 0..sample_or(80, 3000) {
-        let mut commit = Commit::new(id, changes(&mut random));
-        commit.merge = (id % 4 == 3).then(|| Arc::new(Mixed(random.0)) as Arc<dyn Merge>);
+    for id in 0..commits {
+        let mut commit = Commit::new(id, changes(table, &mut random));
+        commit.merge = (id % 4 == 3).then(|| Arc::new(Mixed(table, random.0)) as Arc<dyn Merge>);
         writer.commit(&commit).unwrap();
         model.apply(&commit).unwrap();
         store.show().unwrap();
         assert!(contents(&store).unwrap() == model, "commit {id}");
-        let all = scanned(&model, Table::Rows, &[0xff], true, usize::MAX);
-        assert!(scanned(&store, Table::Rows, &[0xff], true, usize::MAX) == all, "commit {id}");
-        assert_eq!(store.count(Table::Rows).unwrap(), all.len() as u64, "commit {id}");
+        let all = scanned(&model, table, &[0xff], true, usize::MAX);
+        assert!(scanned(&store, table, &[0xff], true, usize::MAX) == all, "commit {id}");
+        assert_eq!(store.count(table).unwrap(), all.len() as u64, "commit {id}");
         for seed in id * 5..id * 5 + 5 {
-            assert!(answers(&store, &mut Random(seed)) == answers(&model, &mut Random(seed)), "commit {id}");
+            assert!(
+                answers(&store, table, &mut Random(seed)) == answers(&model, table, &mut Random(seed)),
+                "commit {id}"
+            );
         }
     }
 }
