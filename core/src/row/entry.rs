@@ -142,11 +142,29 @@ impl Entry {
 
     /// Copies a stored entry of a row, if it matches its hash.
     pub(crate) fn checked(key: &RowKey, stored: StoredEntry<'_>) -> Result<Self, CodecError> {
-        let StoredEntry { dot, timestamp, payload, hash } = stored;
-        let is_intact = hash == content_hash(key, &dot, Timestamp(timestamp), payload);
-        is_intact
-            .then(|| Self { dot, timestamp, payload: Payload(payload.into()), hash })
-            .ok_or(CodecError::Malformed)
+        Some(Self::unchecked(stored)).filter(|entry| entry.is_intact(key)).ok_or(CodecError::Malformed)
+    }
+
+    /// Copies a stored entry. The caller must check it before any use, for example with [`Entry::are_intact`].
+    #[inline]
+    pub(crate) fn unchecked(StoredEntry { dot, timestamp, payload, hash }: StoredEntry<'_>) -> Self {
+        Self { dot, timestamp, payload: Payload(payload.into()), hash }
+    }
+
+    /// Whether each entry matches its hash. It is faster than checking each one.
+    pub(crate) fn are_intact(entries: &[(RowKey, Self)]) -> bool {
+        Self::hashes(entries).iter().eq(entries.iter().map(|(_, entry)| &entry.hash))
+    }
+
+    /// Like [`Entry::compute_hash`] for each entry, and faster.
+    pub(crate) fn compute_hashes(entries: &mut [(RowKey, Self)]) {
+        Self::hashes(entries).into_iter().zip(entries).for_each(|(hash, (_, entry))| entry.hash = hash);
+    }
+
+    fn hashes(entries: &[(RowKey, Self)]) -> Vec<ContentHash> {
+        content_hashes(
+            entries.iter().map(|(key, entry)| (key, entry.dot, entry.timestamp(), &*entry.payload)),
+        )
     }
 }
 

@@ -163,11 +163,18 @@ pub fn insert_new<H: Holder, L: Dots>(
 /// A range of seqs of one replica that may contain killed dots.
 #[derive(Clone, Copy, Debug)]
 pub struct Span {
-    replica: ReplicaId,
+    pub(crate) replica: ReplicaId,
     first: u64,
     last: u64,
     /// All of these seqs are known to be dead on the remote side.
     listed: bool,
+}
+
+impl Span {
+    /// Leaves out the seqs above `last`.
+    pub(crate) fn end_at(&mut self, last: u64) {
+        self.last = self.last.min(last);
+    }
 }
 
 /// The maximum number of live dots that one step checks.

@@ -36,6 +36,11 @@ impl Runs {
 
     /// Adds `first..=last`, joining the runs that it touches.
     pub fn insert_range(&mut self, mut first: u64, mut last: u64) {
+        if let Some(run) =
+            self.0.last_mut().filter(|run| first <= last && first.checked_sub(1) == Some(run.1))
+        {
+            return run.1 = last;
+        }
         // The runs from `start` to `end` touch the new one and merge with it.
         let start = self.0.partition_point(|run| run.1 < first.saturating_sub(1));
         let end = self.0.partition_point(|run| run.0 <= last.saturating_add(1));

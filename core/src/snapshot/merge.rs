@@ -19,7 +19,7 @@ use crate::row::merge::{self, Loss, Span};
 use crate::row::{Carry, Delta, Entry, Named, Payload, RowKey};
 use crate::snapshot::incoming::{BulkHead, Incoming};
 use crate::state::{Applied, Writers, stage};
-use crate::store::{Merge, MergeStep, Merged, STORE_FORMAT, Store, StoreError, WriteStore};
+use crate::store::{Merge, MergeStep, Merged, STORE_FORMAT, Store, StoreError, Table, WriteStore};
 
 /// Changed keys after which a merge writes them into the transaction.
 const FLUSH_KEYS: usize = 4096;
@@ -151,7 +151,7 @@ impl Run<'_> {
             if planted.keeps(Rule::FDropStaged)
                 && (theirs.vv.contains(&entry.dot) || space.heads.contains(&entry.dot))
             {
-                space.intake.stage.remove(&mut space.overlay, &entry.dot);
+                space.overlay.store_mut().delete(Table::Stage, &entry.dot.to_bytes())?;
             }
         }
         space.with_rows(None, |rows| merge::insert_new(rows, theirs, entries, planted))?;
@@ -167,6 +167,8 @@ impl Run<'_> {
     ) -> Result<Option<Span>, StoreError> {
         let (theirs, planted) = (&self.plan.incoming.theirs, self.space.planted);
         for _ in 0..STEP_SPANS {
+            // This merge has inserted all dots above the local vector, so they are live on both sides.
+            span.end_at(self.space.heads.seq(&span.replica));
             let has_more =
                 self.space.with_rows(None, |rows| merge::remove_dead(rows, theirs, &mut span, planted))?;
             if has_more || self.space.overlay.changes().len() >= FLUSH_KEYS {

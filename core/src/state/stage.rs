@@ -8,7 +8,7 @@ use crate::limits::CHUNK_RUNS;
 use crate::row::{DotRuns, DotSet, Entry, RowKey, Runs};
 use crate::state::heads::Heads;
 use crate::state::overlay::Overlay;
-use crate::store::format::{KeyedEntry, decode_keyed, malformed};
+use crate::store::format::{KeyedEntry, decode_keyed, decode_unchecked, malformed};
 use crate::store::{Store, StoreError, Table};
 
 /// Most entries in a page, and their bytes.
@@ -173,10 +173,10 @@ pub(crate) fn page<S: Store>(overlay: &Overlay<S>, from: &[u8], most: usize) -> 
             return Ok(false);
         }
         bytes += value.len();
-        page.entries.push(decode_keyed(&Dot::from_bytes(key).ok_or_else(malformed)?, value)?);
+        page.entries.push(decode_unchecked(&Dot::from_bytes(key).ok_or_else(malformed)?, value)?);
         Ok(true)
     })?;
-    Ok(page)
+    if Entry::are_intact(&page.entries) { Ok(page) } else { Err(malformed()) }
 }
 
 /// Visits all staged entries, by ascending dot.

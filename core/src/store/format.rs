@@ -85,9 +85,13 @@ impl KeyedEntry {
 }
 
 /// Decodes a [`KeyedEntry`], and checks it against its dot and its hash.
-pub(crate) fn decode_keyed(dot: &Dot, mut value: &[u8]) -> Result<(RowKey, Entry), StoreError> {
+pub(crate) fn decode_keyed(dot: &Dot, value: &[u8]) -> Result<(RowKey, Entry), StoreError> {
+    Some(decode_unchecked(dot, value)?).filter(|(key, entry)| entry.is_intact(key)).ok_or_else(malformed)
+}
+
+/// Like [`decode_keyed`], but the caller must check the hash.
+pub(crate) fn decode_unchecked(dot: &Dot, mut value: &[u8]) -> Result<(RowKey, Entry), StoreError> {
     let key = RowKey::from_bytes(take_sized(&mut value).map_err(damaged)?).map_err(|_| malformed())?;
-    let entry =
-        StoredEntry::take(&mut value).and_then(|stored| Entry::checked(&key, stored)).map_err(damaged)?;
+    let entry = Entry::unchecked(StoredEntry::take(&mut value).map_err(damaged)?);
     if entry.dot == *dot && value.is_empty() { Ok((key, entry)) } else { Err(malformed()) }
 }

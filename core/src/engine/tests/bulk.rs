@@ -38,6 +38,53 @@ fn staged_entries_are_not_sent_again() {
     pair.check_same();
 }
 
+/// A has written 100 rows, so their hashes are computed together. Row 70 holds `needle`.
+fn many_rows() -> Pair {
+    let mut pair = apart(0);
+    (5..100).for_each(|row| write(&mut pair.engines[0], row, if row == 70 { "needle" } else { "hay" }));
+    pair.save();
+    pair
+}
+
+/// Flips a bit of that payload in one table.
+fn damage(store: &mut MemoryStore, table: store::Table) {
+    let mut changes = Vec::new();
+    let scanned = store.scan(table, &[], &mut |key, value| {
+        if let Some(at) = value.windows(6).position(|bytes| bytes == b"needle") {
+            changes.push((table, key.to_vec(), Some([&value[..at], b"o", &value[at + 1..]].concat())));
+        }
+        core::ops::ControlFlow::Continue(())
+    });
+    assert!(scanned.is_ok() && changes.len() == 1);
+    store.apply(&Commit::new(0, changes)).unwrap();
+}
+
+#[test]
+fn a_damaged_row_is_not_sent() {
+    let mut pair = many_rows();
+    damage(pair.engines[0].store_mut(), store::Table::Rows);
+    pair.meet(1, |_, message| assert!(!matches!(message, Message::BulkChunk(_))));
+    assert!(matches!(pair.engines[0].health(), Err(StoreError::Damaged(_))));
+}
+
+#[test]
+fn a_damaged_staged_entry_is_not_merged() {
+    let mut pair = many_rows();
+    pair.connect(1);
+    while let Some((to, frame)) = pair.wire.pop_front() {
+        let is_chunk = matches!(frame::open(&frame), Ok(Message::BulkChunk(_)));
+        pair.engines[to].handle(NOW, Input::Received { session: SessionId(1), frame });
+        pair.drain(to);
+        if is_chunk {
+            damage(pair.engines[1].store_mut(), store::Table::Stage);
+            break;
+        }
+    }
+    pair.carry(1, |_, _| {});
+    assert!(pair.engines[1].stats().staged >= 100);
+    assert!(!values(&pair.engines[1], 70).contains(&b"oeedle".to_vec()));
+}
+
 /// With more replicas than an offer lists, the receiver requests the bulk sync itself, and must repeat the request.
 #[test]
 fn a_bulk_of_many_replicas_that_ends_early_is_asked_for_once_more() {

@@ -71,15 +71,15 @@ impl Chunks {
                 space.intake.stage.dispute(&mut space.overlay, dot);
             }
         }
-        let mut received = Vec::new();
+        let mut received = Vec::with_capacity(entries.len());
         for BulkEntry { seq, timestamp, key, payload } in entries.0 {
             // An entry that is both confirmed and sent would count twice and hide a missing one.
             if !live.contains(seq) || confirmed.binary_search(&seq).is_ok() {
                 return Err(MISBEHAVED);
             }
-            let entry = Entry::new(&key, Dot::new(replica, seq), Timestamp(timestamp), payload);
-            received.push((key, entry));
+            received.push((key, Entry::unhashed(Dot::new(replica, seq), Timestamp(timestamp), payload)));
         }
+        Entry::compute_hashes(&mut received);
         if !space.planted.keeps(Rule::H1OneCommit) {
             space.join_early(replica, (covered + 1, upto), &live, received.clone())?;
         }

@@ -11,6 +11,7 @@ use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::limits::{CHUNK_ENTRIES, FRAME_BYTES, FRAME_REPLICAS, SESSION_BUFFER_BYTES};
 use crate::planted::Rule;
 use crate::replica::Space;
+use crate::row::stored::StoredEntries;
 use crate::row::{DotRuns, Entry, RowKey, Runs};
 use crate::snapshot::BulkHead;
 use crate::state::live_tree::Range;
@@ -195,10 +196,19 @@ impl Upload {
             if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         result?;
+        if !Entry::are_intact(&chunk.entries) {
+            return Err(no_entry());
+        }
         (self.at, self.covered) = if upto == seq { (self.at + 1, 0) } else { (self.at, upto) };
         self.frames += 1;
         let staged = BoundedVec::new(chunk.staged).expect("a chunk stops at the bound");
-        let (round, live, entries) = (self.round, chunk.live, Columns(chunk.entries));
+        let entries = chunk.entries.into_iter().map(|(key, entry)| BulkEntry {
+            seq: entry.dot.seq,
+            timestamp: entry.timestamp().0,
+            key,
+            payload: entry.payload,
+        });
+        let (round, live, entries) = (self.round, chunk.live, Columns(entries.collect()));
         Ok(Some(BulkChunk { round, replica, upto, live, staged, entries }))
     }
 
@@ -217,13 +227,11 @@ impl Upload {
             chunk.staged.push(hash);
             chunk.bytes += 16;
         } else if sends_all || !self.peer.contains(&dot) {
-            let stored = space.overlay.store().get(Table::Rows, row.as_bytes())?;
-            let entries = Entry::decode_row(&row, &stored.unwrap_or_default());
-            let entry = entries.ok().and_then(|row| row.into_iter().find(|entry| entry.dot == dot));
-            let entry = entry.ok_or_else(|| StoreError::Damaged("a live dot has no entry".into()))?;
+            let stored = space.overlay.store().get(Table::Rows, row.as_bytes())?.unwrap_or_default();
+            let mut entries = StoredEntries::of(&stored).map_err(|_| no_entry())?.map_while(Result::ok);
+            let entry = entries.find(|entry| entry.dot == dot).ok_or_else(no_entry)?;
             chunk.bytes += row.as_bytes().len() + entry.payload.len() + 16;
-            let timestamp = entry.timestamp().0;
-            chunk.entries.push(BulkEntry { seq: dot.seq, timestamp, key: row, payload: entry.payload });
+            chunk.entries.push((row, Entry::unchecked(entry)));
         }
         Ok(())
     }
@@ -276,6 +284,10 @@ impl Upload {
     }
 }
 
+fn no_entry() -> StoreError {
+    StoreError::Damaged("a live dot has no entry".into())
+}
+
 fn part_of<T: Clone>(items: &[T], at: usize) -> BoundedVec<T, FRAME_REPLICAS> {
     let part = items.chunks(HEADS).nth(at).unwrap_or_default();
     BoundedVec::new(part.to_vec()).expect("half of the bound")
@@ -285,7 +297,8 @@ fn part_of<T: Clone>(items: &[T], at: usize) -> BoundedVec<T, FRAME_REPLICAS> {
 struct ChunkBuilder {
     live: Runs,
     staged: Vec<ContentHash>,
-    entries: Vec<BulkEntry>,
+    /// Their hashes are checked when the chunk is complete.
+    entries: Vec<(RowKey, Entry)>,
     bytes: usize,
 }
 
