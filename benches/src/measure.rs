@@ -17,7 +17,8 @@ pub fn heap() -> f64 {
     stats.bytes_allocated as f64 - stats.bytes_deallocated as f64
 }
 
-/// Runs a closure and measures the CPU seconds of all threads.
+/// Runs a closure and measures the CPU seconds of all threads. It is not inlined, so a profile shows the measured part.
+#[inline(never)]
 pub fn cpu<T>(work: impl FnOnce() -> T) -> (T, f64) {
     let start = ProcessTime::now();
     let result = work();

@@ -131,7 +131,14 @@ fn summary(sections: &[Section], outcomes: &Outcomes) -> String {
         let ratio = peer.filter(|peer| peer.1 > 0.0);
         let ratio = ratio.map_or(String::new(), |peer| format!("{} x", human(figure / peer.1)));
         let who = if metric.who == "rejoin" { String::new() } else { format!(" ({})", metric.who) };
-        let goal = metric.goal.words(metric.better);
+        let mut goal = metric.goal.words(metric.better);
+        // A goal may name another contender than the best one.
+        if let Goal::Times(_, of) = metric.goal
+            && peer.is_none_or(|(best, _)| best != of)
+            && let Some(other) = outcomes.figure(&case.key(), of, metric.name).filter(|other| *other > 0.0)
+        {
+            let _ = write!(goal, " (reached: {} x)", human(figure / other));
+        }
         let (id, label, case) = (section.id, metric.label, case.label);
         let _ = writeln!(
             text,

@@ -333,7 +333,7 @@ fn bulk() -> Section {
                 metric("peak heap", "peak heap MiB, both", Less, Figure(256.0)),
                 metric("bytes", "bytes per row", Less, Goal::None),
                 metric("rows/s", "rows/s", More, Figure(250_000.0))
-                    .why("the figure adds the CPU time of both engines, of deflate and of both stores"),
+                    .why("the figure adds the CPU time of both sides. The receiver writes each row twice, first into the stage, which takes about 30 % of the time"),
             ],
         }],
     }
@@ -419,7 +419,7 @@ fn durable() -> Section {
             contenders: vec![node(OURS, ""), node(CLOSED, "-closed"), node("redb", "-redb"), node("redb, same layout", "-layout")],
             metrics: vec![
                 metric("writes/s", "writes/s", More, Times(0.8, "redb, same layout"))
-                    .why("the disk is idle while the 64 tasks wake and write, and while the engine signs and the store packs their rows"),
+                    .why("the disk is idle while the 64 tasks wake and look up their keys, and while the engine signs and the store packs their rows"),
                 metric("group", "rows in a commit", More, Goal::None),
             ],
         }],
