@@ -101,7 +101,7 @@ fn counting_reads_no_entries() {
     let disk = TestDisk::new(Vec::new());
     let (store, writer) = open(&disk);
     let entries =
-        (0..5000_u16).map(|n| (Table::Stage, n.to_be_bytes().to_vec(), Some(n.to_le_bytes().repeat(150))));
+        (0..5000_u16).map(|n| (Table::Stage, n.to_be_bytes().to_vec(), Some(n.to_le_bytes().repeat(500))));
     writer.commit(&Commit::new(1, entries.collect())).unwrap();
     drop((store, writer));
     let options = OpenOptions { cache_bytes: 1 << 20, verify_bytes: 0 };
@@ -111,7 +111,7 @@ fn counting_reads_no_entries() {
     let counted = disk.state().reads;
     assert!(counted - before <= 4, "{} pages read to count", counted - before);
     assert_eq!(scanned(&store, Table::Stage, &[], false, usize::MAX).len(), 5000);
-    assert!(disk.state().reads - counted > 40, "reading all is another matter");
+    assert!(disk.state().reads - counted > 100, "reading all is another matter");
 }
 
 #[test]
