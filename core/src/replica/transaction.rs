@@ -58,7 +58,7 @@ impl<'a, S: Store> Transaction<'a, S> {
         [self.reader.recent_rows(), &self.recent]
     }
 
-    /// Whether an object has a row that reads can see.
+    /// Whether an object has a live row that has not expired.
     pub fn has_rows(&self, object: &Object) -> Result<bool, WriteError> {
         let mut is_found = false;
         // Most writes follow a write of the same object. That row is still in memory, and a scan would read the store.

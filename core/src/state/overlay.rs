@@ -236,7 +236,7 @@ impl<S: Store> Overlay<S> {
         self.open.rows.get(key).or_else(|| self.committing.as_ref()?.rows.get(key))
     }
 
-    /// The row that has entered the next commit last.
+    /// The row that was added to the open layer most recently.
     pub(crate) fn newest_row(&self) -> Option<&RowKey> {
         self.open.rows.keys().next_back()
     }

@@ -43,7 +43,7 @@ impl Block {
     fn position(&self, seq: u64) -> usize {
         match self.cells.last() {
             Some(last) if self.covers(seq) && last.0 >= lower(seq) => {
-                // Seqs differ by at least one, so only the gaps of a block leave a choice. That saves cache misses.
+                // Seqs differ by at least one, so the distances to both ends limit the position. That saves cache misses.
                 let least = (self.cells.len() - 1).saturating_sub((last.0 - lower(seq)) as usize);
                 let most = (self.cells.len() - 1).min((lower(seq) - lower(self.bound)) as usize);
                 least + self.cells[least..most].partition_point(|cell| cell.0 < lower(seq))

@@ -10,12 +10,12 @@ const HAS_RUNS: u8 = 1;
 /// A run starts at most this far after the shared start. That passes a dot's hash, or a row's seq.
 const RUN_GAP: usize = 32;
 
-/// The bytes for a pack and its key.
+/// The maximum size of a pack and its key, in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Room(usize);
 
 impl Room {
-    /// Pages of redb, less a header and two offsets. redb allocates pages in powers of two.
+    /// The size of `count` pages of redb, without a header and two offsets. `count` should be a power of two.
     pub(super) const fn pages(count: usize) -> Self {
         Self(count * 4096 - 12)
     }
@@ -122,7 +122,7 @@ impl Packer {
         let mut entry = Unpacker::default();
         while entry.at < bytes.len() && entry.read(bytes, Some(end)).ok_or_else(malformed)? {}
         let start = &bytes[..entry.at];
-        // The pack may end here, and this key may be longer than the old last one.
+        // The new pack may end with this entry. Its key may be longer than the old last key, and may not fit.
         if start.first() != Some(&HAS_RUNS) || self.room.is_exceeded(&entry.key, start) {
             return Ok(Unpacker::default());
         }
