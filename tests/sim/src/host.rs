@@ -105,8 +105,7 @@ impl World {
                     self.look_at(number)?;
                     // Only the transport protects the contents of a bulk. Even a damaged request breaks the guarantees, because
                     // the peer only sends what was requested.
-                    let ended = self.machines[number].bulk_ended.filter(|_| commit.merge.is_some());
-                    if ended.is_some_and(|session| self.network.is_broken(session)) {
+                    if commit.merge.is_some() && self.had_damaged_bulk(number) {
                         self.hostile = true;
                         self.oracle.exact = false;
                     }
@@ -222,6 +221,11 @@ impl World {
         self.oracle.exact && !self.hostile
     }
 
+    /// Whether the last bulk of a machine came over a stream that carried damage.
+    fn had_damaged_bulk(&self, number: usize) -> bool {
+        self.machines[number].bulk_ended.is_some_and(|session| self.network.is_broken(session))
+    }
+
     /// Checks that an engine only closes a stream that carried damage. A fork of a replica's id is not misbehaviour.
     fn check_reason(&self, session: SessionId, reason: Reason) -> Result<(), Violation> {
         if self.network.is_broken(session) || self.hostile {
@@ -234,7 +238,10 @@ impl World {
         let honest = self.is_honest();
         match event {
             Event::Saved { dot } => return self.saved(number, dot),
-            Event::Fork { replica } if honest => return broken("fork", format!("{replica:?} never forked")),
+            // The chain tags of a bulk are not signed. A damaged one shows a fork before anything is merged.
+            Event::Fork { replica } if honest && !self.had_damaged_bulk(number) => {
+                return broken("fork", format!("{replica:?} never forked"));
+            }
             Event::Fork { .. } => {
                 self.counters.saw(Sometimes::Fork);
                 self.oracle.fork_seen = true;
