@@ -447,7 +447,7 @@ impl<S: Store> Overlay<S> {
     fn kill_dot(&mut self, dot: Dot) {
         match self.pending.offset(&dot) {
             Some(offset) => self.pending.rows[offset] = DEAD,
-            None => self.open.put_dot(dot, DEAD),
+            None => self.open.kill_dot(dot),
         }
     }
 

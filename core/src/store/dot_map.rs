@@ -89,7 +89,8 @@ impl DotMap {
         block.find(dot.seq).map(|at| block.cells[at].1)
     }
 
-    pub(crate) fn insert(&mut self, Dot { replica, seq }: Dot, number: u32) {
+    /// Returns the number that the dot had before.
+    pub(crate) fn insert(&mut self, Dot { replica, seq }: Dot, number: u32) -> Option<u32> {
         let blocks = self.replicas.entry(replica).or_default();
         let cell = (lower(seq), number);
         if let Some(last) = blocks.last_mut()
@@ -98,7 +99,8 @@ impl DotMap {
             && last.cells.last().is_some_and(|last| last.0 < cell.0)
         {
             self.len += 1;
-            return last.cells.push(cell);
+            last.cells.push(cell);
+            return None;
         }
         let before = block_of(blocks, seq);
         let next = before.map_or(0, |index| index + 1);
@@ -116,11 +118,12 @@ impl DotMap {
         let block = &mut blocks[index];
         let at = block.position(seq);
         if let Some(known) = block.cells.get_mut(at).filter(|known| known.0 == cell.0) {
-            return *known = cell;
+            return Some(core::mem::replace(&mut known.1, number));
         }
         self.len += 1;
         if block.cells.len() < BLOCK {
-            return block.cells.insert(at, cell);
+            block.cells.insert(at, cell);
+            return None;
         }
         // Ascending seqs leave full blocks behind.
         let middle = if at == BLOCK { BLOCK } else { BLOCK / 2 };
@@ -132,6 +135,7 @@ impl DotMap {
             cells.insert(at - middle, cell)
         }
         blocks.insert(index + 1, Block { bound: seq >> 32 << 32 | u64::from(cells[0].0), cells });
+        None
     }
 
     pub(crate) fn remove(&mut self, dot: &Dot) -> Option<u32> {
@@ -214,8 +218,7 @@ mod tests {
                 if number % 4 == 0 {
                     assert_eq!(map.remove(&dot(bits)), model.remove(&dot(bits)));
                 } else {
-                    map.insert(dot(bits), number);
-                    model.insert(dot(bits), number);
+                    assert_eq!(map.insert(dot(bits), number), model.insert(dot(bits), number));
                 }
                 let copy = |(dot, number): (&Dot, &u32)| (*dot, *number);
                 map.len() == model.len() && [bits, bits ^ 1, bits ^ 0x55, 0, 255].map(dot).into_iter().all(|at| {

@@ -116,6 +116,8 @@ pub(crate) struct Layer {
     plain: [Option<Box<ChangedKeys>>; Table::ALL.len()],
     /// An upper bound for the stored size of all changes.
     bytes: usize,
+    /// Whether a dot was killed and added again. Otherwise no live dot of this layer is in the store or in an earlier layer.
+    has_revived: bool,
 }
 
 impl Layer {
@@ -178,11 +180,20 @@ impl Layer {
         }
     }
 
-    /// Marks a dot as live in a row, or as [`DEAD`].
+    /// Marks a dot that is not live as live in a row.
     #[inline]
     pub(crate) fn put_dot(&mut self, dot: Dot, row: u32) {
-        self.bytes += DOT_BYTES + if row == DEAD { 0 } else { self.rows.key(row).as_bytes().len() };
-        self.dots.insert(dot, row);
+        self.bytes += DOT_BYTES + self.rows.key(row).as_bytes().len();
+        self.has_revived |= self.dots.insert(dot, row).is_some();
+    }
+
+    /// Marks a live dot as [`DEAD`]. A dot that this layer added leaves no trace, as in a catch-up on a row that changes often.
+    #[inline]
+    pub(crate) fn kill_dot(&mut self, dot: Dot) {
+        self.bytes += DOT_BYTES;
+        if self.dots.insert(dot, DEAD).is_some_and(|row| row != DEAD) && !self.has_revived {
+            self.dots.remove(&dot);
+        }
     }
 
     /// The content hash and the key of a dot, from its number in `dots`.
@@ -219,3 +230,24 @@ impl Layer {
 
 /// Receives a table, a key, and the new value.
 pub(crate) type VisitChanges<'a, E> = &'a mut dyn FnMut(Table, &[u8], Option<&[u8]>) -> Result<(), E>;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::row::{Kind, Object};
+
+    #[test]
+    fn only_a_dot_that_may_be_stored_is_marked_as_dead() {
+        let (mut layer, key) = (Layer::default(), Object::new(Kind::OR_SET, "s").unwrap().row(b"x").unwrap());
+        let row = layer.add_row(layer.rows.find(&key).unwrap_err(), &key, Row::Empty);
+        let [stored, new] = [1, 2].map(|seq| Dot::new(ReplicaId::from_u128(1), seq));
+        layer.put_dot(new, row);
+        layer.kill_dot(new);
+        layer.kill_dot(stored);
+        assert!(layer.dots.iter().eq([(stored, DEAD)]));
+        // A revocation brings a killed entry back, and a later delta kills it again.
+        layer.put_dot(stored, row);
+        layer.kill_dot(stored);
+        assert!(layer.dots.iter().eq([(stored, DEAD)]));
+    }
+}

@@ -276,10 +276,11 @@ impl MemoryStore {
                 (self.records.find_hash(self.records.get(number), &dot) == Some(ContentHash(*hash)))
                     .then_some(number)
             });
-            match agreeing {
-                Some(number) => return self.dots.insert(dot, number),
-                None => self.dots.remove(&dot),
-            };
+            if let Some(number) = agreeing {
+                self.dots.insert(dot, number);
+                return;
+            }
+            self.dots.remove(&dot);
         }
         if let Some(value) = value {
             self.put_plain(Table::Dots, key, value);
