@@ -12,6 +12,7 @@
 pub(crate) mod changed_keys;
 mod changes;
 mod dot_map;
+mod filter;
 pub(crate) mod format;
 pub(crate) mod layer;
 pub(crate) mod log;

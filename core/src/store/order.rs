@@ -8,6 +8,7 @@ use alloc::vec::Vec;
 
 use crate::codec::common_prefix;
 use crate::row::Bytes;
+use crate::store::filter::Filter;
 
 /// Most numbers in a leaf. Tests use small leaves, so that they split and empty often.
 const LEAF: usize = if cfg!(test) { 4 } else { 256 };
@@ -34,6 +35,25 @@ struct Leaf {
     /// Greater than the keys of the leaves before, and not greater than the keys of this one.
     bound: Bytes,
     node: Node,
+    /// The heads of the node. Most searches for a new key end here.
+    filter: Filter,
+}
+
+impl Leaf {
+    /// Updates the filter after a cell was inserted. The prefix had `prefix` bytes before.
+    #[inline]
+    fn note_insert(&mut self, at: usize, prefix: usize) {
+        // Another prefix changes all heads. Removed keys stay in the filter, and would fill it.
+        if self.node.prefix.len() != prefix || self.filter.len() > LEAF + LEAF / 2 {
+            return self.refill_filter();
+        }
+        self.filter.add(self.node.cells[at].head);
+    }
+
+    fn refill_filter(&mut self) {
+        self.filter = Filter::default();
+        self.node.cells.iter().for_each(|cell| self.filter.add(cell.head));
+    }
 }
 
 /// The position of a number, or of a missing key. It is valid until the index changes.
@@ -52,7 +72,18 @@ impl Order {
         }
         let rank = self.rank(key);
         let position = |at| Position { rank, at };
-        self.leaf(rank).search(key, self.leaves.len() > CACHED_LEAVES, key_of).map(position).map_err(position)
+        self.leaf(rank).search(key, self.is_large(), key_of).map(position).map_err(position)
+    }
+
+    /// The number of a key. For a missing key, this is faster than [`Order::find`].
+    #[inline]
+    pub(super) fn get(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Option<u32> {
+        let rank = self.rank(key);
+        let node = self.leaf(rank);
+        if self.filtered(rank).is_some_and(|index| !self.leaves[index].filter.may_have(node.head(key))) {
+            return None;
+        }
+        node.search(key, self.is_large(), key_of).ok().map(|at| node.cells[at].number)
     }
 
     #[inline]
@@ -73,7 +104,12 @@ impl Order {
     pub(super) fn insert(&mut self, Position { rank, at }: Position, added: u32, key_of: KeyOf<'_, '_>) {
         let leaf = self.leaf_mut(rank);
         if leaf.cells.len() < LEAF {
-            return leaf.insert(at, added, key_of);
+            let prefix = leaf.prefix.len();
+            leaf.insert(at, added, key_of);
+            if let Some(index) = self.filtered(rank) {
+                self.leaves[index].note_insert(at, prefix);
+            }
+            return;
         }
         // Ascending keys leave full leaves behind.
         let middle = if at == LEAF { LEAF } else { LEAF / 2 };
@@ -84,8 +120,15 @@ impl Order {
             right.insert(at - middle, added, key_of);
         }
         let index = u32::try_from(self.leaves.len()).expect("there are fewer leaves than numbers");
-        self.leaves.push(Leaf { bound: key_of(right.cells[0].number).into(), node: right });
+        let bound = key_of(right.cells[0].number).into();
+        self.leaves.push(Leaf { bound, node: right, filter: Filter::default() });
         self.root.insert(rank, index, &|index| &self.leaves[index as usize].bound);
+        if self.leaves.len() == CACHED_LEAVES + 1 {
+            return self.leaves.iter_mut().for_each(Leaf::refill_filter);
+        }
+        for index in [self.filtered(rank), self.filtered(rank + 1)].into_iter().flatten() {
+            self.leaves[index].refill_filter();
+        }
     }
 
     pub(super) fn remove(&mut self, Position { rank, at }: Position) -> u32 {
@@ -142,6 +185,17 @@ impl Order {
         }
     }
 
+    #[inline]
+    const fn is_large(&self) -> bool {
+        self.leaves.len() > CACHED_LEAVES
+    }
+
+    /// The index of a leaf whose filter is in use. The first leaf has none, and a small index does not keep them up to date.
+    #[inline]
+    fn filtered(&self, rank: usize) -> Option<usize> {
+        rank.checked_sub(1).filter(|_| self.is_large()).map(|at| self.root.cells[at].number as usize)
+    }
+
     fn leaf_mut(&mut self, rank: usize) -> &mut Node {
         match rank.checked_sub(1) {
             Some(at) => &mut self.leaves[self.root.cells[at].number as usize].node,
@@ -195,6 +249,12 @@ struct Cell {
 }
 
 impl Node {
+    /// The head of a key, if it has the prefix. Otherwise the result has no meaning.
+    #[inline]
+    fn head(&self, key: &[u8]) -> u64 {
+        head(key.get(self.prefix.len()..).unwrap_or_default())
+    }
+
     fn search(&self, key: &[u8], is_uncached: bool, key_of: KeyOf<'_, '_>) -> Result<usize, usize> {
         if !self.prefix.is_prefix_of(key) {
             return Err(if *key < *self.prefix { 0 } else { self.cells.len() });
@@ -306,6 +366,7 @@ mod tests {
         let below = model.range(..key.to_vec()).rev().map(|(_, number)| *number);
         order.leaves.iter().all(|leaf| (1..=LEAF).contains(&leaf.node.cells.len()))
             && found == model.get(key).copied()
+            && order.get(key, key_of) == found
             && order.scan(key, false, key_of).eq(from)
             && order.scan(key, true, key_of).eq(below)
     }
@@ -336,5 +397,23 @@ mod tests {
                     && (0..count).step_by(7).chain([number]).all(|other| agrees(&order, key_of, &model, key_of(other)))
             })
         }
+    }
+
+    #[test]
+    fn filters_reject_most_missing_keys_even_after_many_removals() {
+        // Few keys are live at a time, and all pass through the same leaves.
+        let keys: Vec<_> =
+            (0..20_000_u64).map(|number| number.wrapping_mul(0x2545_f491_4f6c_dd1d).to_be_bytes()).collect();
+        let (mut order, key_of): (_, KeyOf<'_, '_>) = (Order::default(), &|number| &keys[number as usize]);
+        let mut rejected = 0;
+        for (key, number) in keys.iter().zip(0..) {
+            let leaf = order.filtered(order.rank(key)).map(|index| &order.leaves[index]);
+            rejected += usize::from(leaf.is_some_and(|leaf| !leaf.filter.may_have(leaf.node.head(key))));
+            order.insert(order.find(key, key_of).err().unwrap(), number, key_of);
+            if number >= 20 {
+                order.remove(order.find(key, key_of).ok().unwrap());
+            }
+        }
+        assert!(rejected > 15_000, "{rejected} of 20,000");
     }
 }

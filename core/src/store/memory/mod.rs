@@ -381,7 +381,7 @@ impl Store for MemoryStore {
     #[inline]
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         let packed = match table {
-            Table::Rows => self.find_row(key).ok().map(|position| (self.rows.number(position), None)),
+            Table::Rows => self.rows.get(key, &|number| self.key(number)).map(|number| (number, None)),
             Table::Dots => Dot::from_bytes(key).and_then(|dot| Some((self.dots.get(&dot)?, Some(dot)))),
             _ => None,
         };
