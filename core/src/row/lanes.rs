@@ -6,8 +6,10 @@
 
 use alloc::vec::Vec;
 use core::arch::x86_64::{
-    __m256i, _mm256_add_epi32 as add, _mm256_extract_epi32, _mm256_or_si256, _mm256_setr_epi64x,
-    _mm256_setzero_si256, _mm256_slli_epi32, _mm256_srli_epi32, _mm256_xor_si256 as xor,
+    __m256i, _mm256_add_epi32 as add, _mm256_blendv_epi8, _mm256_cmpeq_epi32, _mm256_extract_epi64,
+    _mm256_or_si256, _mm256_permute2x128_si256, _mm256_set1_epi32, _mm256_setr_epi32, _mm256_setr_epi64x,
+    _mm256_slli_epi32, _mm256_srli_epi32, _mm256_unpackhi_epi32, _mm256_unpackhi_epi64,
+    _mm256_unpacklo_epi32, _mm256_unpacklo_epi64, _mm256_xor_si256 as xor,
 };
 
 use crate::id::{ContentHash, cut};
@@ -32,12 +34,9 @@ const ORDERS: [[usize; 16]; 7] = {
 };
 const CHUNK_START: u32 = 1;
 const CHUNK_END_AND_ROOT: u32 = 2 | 8;
-/// The words of the state that hold the length of the block, and its flags.
-const LENGTH: usize = 14;
-const FLAGS: usize = 15;
 
-/// Sixteen words, each for all lanes.
-type Words = [[u32; LANES]; 16];
+/// Eight words, each for all lanes.
+type Words = [__m256i; 8];
 
 /// A message that is being hashed.
 #[derive(Default)]
@@ -64,9 +63,9 @@ fn in_lanes(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Vec<ContentHas
     let alone = |message: &[u8]| ContentHash(cut(blake3::hash(message).as_bytes()));
     let (mut hashes, mut numbers) = (alloc::vec![ContentHash([0; 16]); count], 0..count);
     let mut lanes: [Lane; LANES] = Default::default();
-    let (mut state, mut block) = (Words::default(), Words::default());
+    let mut state = [all(0); 8];
     'full: loop {
-        for (at, lane) in lanes.iter_mut().enumerate() {
+        for lane in &mut lanes {
             while lane.is_idle() {
                 let Some(number) = numbers.next() else { break 'full };
                 lane.begin(number, write);
@@ -75,15 +74,12 @@ fn in_lanes(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Vec<ContentHas
                     (hashes[number], lane.done) = (alone(lane.message()), lane.length);
                 }
             }
-            lane.load(at, &mut state, &mut block);
         }
-        compress(&mut state, &block);
-        for (at, lane) in lanes.iter_mut().enumerate() {
+        state = compress(state, &lanes);
+        for (lane, words) in lanes.iter_mut().zip(transpose(state)) {
             lane.done += BLOCK;
-            if lane.is_idle() {
-                let words = hashes[lane.number].0.as_chunks_mut().0.iter_mut();
-                words.zip(&state).for_each(|(bytes, word)| *bytes = word[at].to_le_bytes());
-            }
+            let halves = [_mm256_extract_epi64::<0>(words), _mm256_extract_epi64::<1>(words)];
+            hashes[lane.number] = ContentHash(cut(halves.map(i64::to_le_bytes).as_flattened()));
         }
     }
     // Too few messages are left to fill the lanes.
@@ -110,29 +106,39 @@ impl Lane {
         self.bytes.extend_from_slice(&[0; BLOCK]);
     }
 
-    /// Puts the next block into lane `at`.
-    #[inline]
-    fn load(&self, at: usize, state: &mut Words, block: &mut Words) {
-        let (is_first, left) = (self.done == 0, self.length - self.done);
-        if is_first {
-            state.iter_mut().zip(IV).for_each(|(word, start)| word[at] = start);
-        }
-        let bytes = self.bytes[self.done..][..BLOCK].as_chunks().0;
-        block.iter_mut().zip(bytes).for_each(|(word, bytes)| word[at] = u32::from_le_bytes(*bytes));
-        state[LENGTH][at] = u32::try_from(left.min(BLOCK)).expect("a block is short");
-        state[FLAGS][at] = u32::from(is_first) * CHUNK_START + u32::from(left <= BLOCK) * CHUNK_END_AND_ROOT;
+    fn block_length(&self) -> u32 {
+        u32::try_from(BLOCK.min(self.length - self.done)).expect("a block is short")
+    }
+
+    fn flags(&self) -> u32 {
+        u32::from(self.done == 0) * CHUNK_START
+            + u32::from(self.length - self.done <= BLOCK) * CHUNK_END_AND_ROOT
     }
 }
 
-/// Replaces the chaining values in the first half of the state with the next ones.
+/// Hashes the next block of each lane. Takes and returns the chaining values.
+#[inline]
 #[target_feature(enable = "avx2")]
-fn compress(state: &mut Words, block: &Words) {
-    // The two words after the constants count chunks, and there is only one.
-    state[8..LENGTH].copy_from_slice(&[IV[0], IV[1], IV[2], IV[3], 0, 0].map(|word| [word; LANES]));
-    let (mut words, mut message) = ([_mm256_setzero_si256(); 16], [_mm256_setzero_si256(); 16]);
-    for at in 0..16 {
-        (words[at], message[at]) = (vector(&state[at]), vector(&block[at]));
+fn compress(state: Words, lanes: &[Lane; LANES]) -> Words {
+    let mut halves = [[all(0); 8]; 2];
+    let (mut is_later, mut lengths, mut flags) = ([0; LANES], [0; LANES], [0; LANES]);
+    for (at, lane) in lanes.iter().enumerate() {
+        let block = lane.bytes[lane.done..][..BLOCK].as_chunks().0;
+        (halves[0][at], halves[1][at]) = (load(&block[0]), load(&block[1]));
+        (is_later[at], lengths[at], flags[at]) =
+            (u32::from(lane.done > 0), lane.block_length(), lane.flags());
     }
+    let message = [transpose(halves[0]), transpose(halves[1])];
+    let (message, is_first) = (message.as_flattened(), _mm256_cmpeq_epi32(vector(is_later), all(0)));
+    // The two words after the constants count chunks, and there is only one.
+    let mut words = [all(0); 16];
+    for at in 0..8 {
+        words[at] = _mm256_blendv_epi8(state[at], all(IV[at]), is_first);
+    }
+    for at in 0..4 {
+        words[8 + at] = all(IV[at]);
+    }
+    (words[14], words[15]) = (vector(lengths), vector(flags));
     for order in &ORDERS {
         macro_rules! mix {
             ($($pair:literal: $a:literal $b:literal $c:literal $d:literal),*) => {$(
@@ -143,9 +149,11 @@ fn compress(state: &mut Words, block: &Words) {
         mix!(0: 0 4 8 12, 1: 1 5 9 13, 2: 2 6 10 14, 3: 3 7 11 15);
         mix!(4: 0 5 10 15, 5: 1 6 11 12, 6: 2 7 8 13, 7: 3 4 9 14);
     }
+    let mut state = state;
     for at in 0..8 {
-        state[at] = numbers(xor(words[at], words[at + 8]));
+        state[at] = xor(words[at], words[at + 8]);
     }
+    state
 }
 
 /// The quarter round, which the specification calls G.
@@ -168,20 +176,47 @@ fn rotate<const RIGHT: i32, const LEFT: i32>(words: __m256i) -> __m256i {
     _mm256_or_si256(_mm256_srli_epi32::<RIGHT>(words), _mm256_slli_epi32::<LEFT>(words))
 }
 
+/// Word `j` of vector `i` becomes word `i` of vector `j`.
 #[inline]
 #[target_feature(enable = "avx2")]
-fn vector(&[a, b, c, d, e, f, g, h]: &[u32; LANES]) -> __m256i {
-    let pair = |low, high| i64::from(low) | i64::from(high) << 32;
-    _mm256_setr_epi64x(pair(a, b), pair(c, d), pair(e, f), pair(g, h))
+fn transpose([a, b, c, d, e, f, g, h]: Words) -> Words {
+    // Transposes the lower and the upper halves of four vectors.
+    let halves = |a, b, c, d| {
+        let (low, high) = (_mm256_unpacklo_epi32(a, b), _mm256_unpackhi_epi32(a, b));
+        let (next_low, next_high) = (_mm256_unpacklo_epi32(c, d), _mm256_unpackhi_epi32(c, d));
+        [
+            _mm256_unpacklo_epi64(low, next_low),
+            _mm256_unpackhi_epi64(low, next_low),
+            _mm256_unpacklo_epi64(high, next_high),
+            _mm256_unpackhi_epi64(high, next_high),
+        ]
+    };
+    let (front, back, mut words) = (halves(a, b, c, d), halves(e, f, g, h), [a; 8]);
+    for at in 0..4 {
+        words[at] = _mm256_permute2x128_si256::<0x20>(front[at], back[at]);
+        words[at + 4] = _mm256_permute2x128_si256::<0x31>(front[at], back[at]);
+    }
+    words
 }
 
 #[inline]
 #[target_feature(enable = "avx2")]
-fn numbers(words: __m256i) -> [u32; LANES] {
-    macro_rules! lanes {
-        ($($lane:literal)*) => { [$(_mm256_extract_epi32::<$lane>(words).cast_unsigned()),*] };
-    }
-    lanes!(0 1 2 3 4 5 6 7)
+fn load(bytes: &[u8; 32]) -> __m256i {
+    let part = |at: usize| i64::from_le_bytes(cut(&bytes[8 * at..]));
+    _mm256_setr_epi64x(part(0), part(1), part(2), part(3))
+}
+
+#[inline]
+#[target_feature(enable = "avx2")]
+fn vector(words: [u32; LANES]) -> __m256i {
+    let [a, b, c, d, e, f, g, h] = words.map(u32::cast_signed);
+    _mm256_setr_epi32(a, b, c, d, e, f, g, h)
+}
+
+#[inline]
+#[target_feature(enable = "avx2")]
+fn all(word: u32) -> __m256i {
+    _mm256_set1_epi32(word.cast_signed())
 }
 
 #[cfg(test)]
