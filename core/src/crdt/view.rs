@@ -122,14 +122,18 @@ pub(super) fn keys_of<R: ReadRows>(object: &Object, rows: &R) -> Result<Vec<RowK
 /// The row of a key or element.
 #[inline]
 pub(super) fn row_of(object: &Object, element: &Value) -> Result<RowKey, DataError> {
-    flat_row(object, element).map_or_else(|| Ok(object.row(&encode_element(element)?)?), Ok)
+    let mut row = RowKey::blank();
+    match write_flat_row(object, element, &mut row) {
+        Some(()) => Ok(row),
+        None => Ok(object.row(&encode_element(element)?)?),
+    }
 }
 
 /// Like [`row_of`] for text and bytes that fit, without an allocation.
 #[inline]
-fn flat_row(object: &Object, element: &Value) -> Option<RowKey> {
+fn write_flat_row(object: &Object, element: &Value, row: &mut RowKey) -> Option<()> {
     let (tag, content) = flat(element)?;
-    object.row_of_parts(&[tag], content)
+    object.write_row(&[tag], content, row)
 }
 
 /// Puts a value, or an empty payload, into the row of a key.
@@ -140,10 +144,11 @@ pub(super) fn put<W: WriteRows>(
     key: &Value,
     value: Option<&Value>,
 ) -> Result<(), W::Error> {
-    // The usual case avoids `Result`, because the compiler copies a key inside it in unaligned parts. That is slow.
-    if key.spellings().is_none()
-        && let Some(row) = flat_row(object, key)
-        && let Some(payload) = value.map_or(Some(Payload::default()), short_payload)
+    // The usual case builds the key and the payload in place.
+    let (mut row, mut payload) = (RowKey::blank(), Payload::default());
+    if write_flat_row(object, key, &mut row).is_some()
+        && value.is_none_or(|value| write_short_payload(value, &mut payload).is_some())
+        && key.spellings().is_none()
     {
         return rows.put(row, payload);
     }
@@ -183,18 +188,18 @@ pub(super) fn only_row(object: &Object) -> RowKey {
 /// A value as a payload.
 #[inline]
 pub(super) fn payload_of(value: &Value) -> Result<Payload, DataError> {
-    let payload = match short_payload(value) {
-        None => Payload::from_slice(&value.encode()?),
-        short => short,
-    };
-    Ok(payload.expect("an encoded value is within the limit of a payload"))
+    let mut payload = Payload::default();
+    if write_short_payload(value, &mut payload).is_none() {
+        payload.assign(&[&value.encode()?]).expect("an encoded value is within the limit of a payload");
+    }
+    Ok(payload)
 }
 
 /// Like [`payload_of`] for text and bytes below 128 bytes, whose length takes one byte.
 #[inline]
-fn short_payload(value: &Value) -> Option<Payload> {
+fn write_short_payload(value: &Value, payload: &mut Payload) -> Option<()> {
     let (tag, content) = flat(value)?;
-    Payload::join(&[&[tag, i8::try_from(content.len()).ok()?.cast_unsigned()], content])
+    payload.assign(&[&[tag, i8::try_from(content.len()).ok()?.cast_unsigned()], content])
 }
 
 /// Adds an expiry time to a payload, `time_to_live` from now.

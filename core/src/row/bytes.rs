@@ -31,12 +31,20 @@ impl Bytes {
     /// Concatenates the parts.
     #[inline]
     pub(crate) fn join(parts: &[&[u8]]) -> Self {
+        let mut bytes = Self::default();
+        bytes.assign(parts);
+        bytes
+    }
+
+    /// Like [`Bytes::join`], in place. The processor stalls if it moves bytes right after it has written them in pieces.
+    #[inline]
+    pub(crate) fn assign(&mut self, parts: &[&[u8]]) {
         let len: usize = parts.iter().map(|part| part.len()).sum();
-        let Some(len) = u8::try_from(len).ok().filter(|_| len <= INLINE) else { return Self::share(parts) };
-        let mut block = Block([0; _]);
-        fill(&mut block.0, parts);
-        block.0[INLINE] = len;
-        Self::Inline(block)
+        *self = if len <= INLINE { Self::default() } else { Self::share(parts) };
+        if let (Self::Inline(Block([bytes @ .., last])), Ok(len)) = (self, u8::try_from(len)) {
+            fill(bytes, parts);
+            *last = len;
+        }
     }
 
     /// A faster `other.starts_with(self)`. A short prefix needs no call.

@@ -123,11 +123,13 @@ impl Delta {
         let mut puts = Vec::with_capacity(count.min(rest.len()));
         for _ in 0..count {
             let (offset, key, payload) = take_put(&mut rest)?;
-            let (key, payload) = RowKey::from_bytes(key)
+            puts.push(Put { offset, key: RowKey::blank(), payload: Payload::default() });
+            let put = puts.last_mut().expect("it was just added");
+            put.key
+                .assign(key)
                 .ok()
-                .zip(Payload::from_slice(payload))
+                .and_then(|()| put.payload.assign(&[payload]))
                 .ok_or(CodecError::Malformed)?;
-            puts.push(Put { offset, key, payload });
         }
         Self::new(start.first, start.len, start.timestamp, deps, puts, codec::decode(rest)?)
     }

@@ -34,8 +34,14 @@ impl Payload {
 
     #[inline]
     pub(crate) fn join(parts: &[&[u8]]) -> Option<Self> {
-        (parts.iter().map(|part| part.len()).sum::<usize>() <= PAYLOAD_BYTES)
-            .then(|| Self(Bytes::join(parts)))
+        let mut payload = Self::default();
+        payload.assign(parts).map(|()| payload)
+    }
+
+    /// Concatenates the parts in place: see [`Bytes::assign`]. `None` beyond [`PAYLOAD_BYTES`].
+    #[inline]
+    pub(crate) fn assign(&mut self, parts: &[&[u8]]) -> Option<()> {
+        (parts.iter().map(|part| part.len()).sum::<usize>() <= PAYLOAD_BYTES).then(|| self.0.assign(parts))
     }
 }
 

@@ -102,13 +102,27 @@ impl RowKey {
     /// The key with these bytes, if they are well formed.
     #[inline]
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, KeyError> {
+        let mut key = Self::blank();
+        key.assign(bytes).map(|()| key)
+    }
+
+    /// An invalid key, to be assigned before any other use.
+    #[inline]
+    pub(crate) fn blank() -> Self {
+        Self(Bytes::default())
+    }
+
+    /// Like [`RowKey::from_bytes`], in place: see [`Bytes::assign`].
+    #[inline]
+    pub(crate) fn assign(&mut self, bytes: &[u8]) -> Result<(), KeyError> {
         if bytes.len() > KEY_BYTES {
             return Err(KeyError::TooLong);
         }
         let path = bytes.get(1..).unwrap_or_default();
         let end = path.iter().position(|byte| *byte == 0).ok_or(KeyError::Path)?;
         check_path(&path[..end])?;
-        Ok(Self(bytes.into()))
+        self.0.assign(&[bytes]);
+        Ok(())
     }
 
     /// All its bytes.
@@ -221,8 +235,15 @@ impl Object {
     /// The key of the row whose element is `front` followed by `back`. `None` if it is too long.
     #[inline]
     pub(crate) fn row_of_parts(&self, front: &[u8], back: &[u8]) -> Option<RowKey> {
+        let mut key = RowKey::blank();
+        self.write_row(front, back, &mut key).map(|()| key)
+    }
+
+    /// Like [`Object::row_of_parts`], in place.
+    #[inline]
+    pub(crate) fn write_row(&self, front: &[u8], back: &[u8], key: &mut RowKey) -> Option<()> {
         (self.prefix.len() + front.len() + back.len() <= KEY_BYTES)
-            .then(|| RowKey(Bytes::join(&[&self.prefix, front, back])))
+            .then(|| key.0.assign(&[&self.prefix, front, back]))
     }
 }
 

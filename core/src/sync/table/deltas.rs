@@ -313,18 +313,19 @@ impl<'a> ReadPuts<'a> {
         for _ in 0..count {
             let offset = next.checked_add(self.gaps.small()?)?;
             next = offset.checked_add(1)?;
-            let row = match self.rows.small()? {
-                0 => Row::Key(RowKey::from_bytes(texts.keys.next(&mut texts.budget)?).ok()?),
-                HASHED => {
+            puts.push(WirePut { offset, row: Row::Key(RowKey::blank()), payload: Payload::default() });
+            let WirePut { row, payload, .. } = puts.last_mut()?;
+            match (self.rows.small()?, row) {
+                (0, Row::Key(key)) => key.assign(texts.keys.next(&mut texts.budget)?).ok()?,
+                (HASHED, row) => {
                     let stem = RowKey::from_bytes(texts.keys.next(&mut texts.budget)?).ok()?;
                     let mentions = self.mentions.next()?;
                     texts.budget = texts.budget.checked_sub(hashed::left_out(mentions.dots.len()))?;
-                    Row::Hashed(stem, mentions)
+                    *row = Row::Hashed(stem, mentions);
                 }
-                killed => Row::OfKilled(killed - HASHED - 1),
-            };
-            let payload = Payload::from_slice(texts.payloads.next(&mut texts.budget)?)?;
-            puts.push(WirePut { offset, row, payload });
+                (killed, row) => *row = Row::OfKilled(killed - HASHED - 1),
+            }
+            payload.assign(&[texts.payloads.next(&mut texts.budget)?])?;
         }
         Some(puts)
     }
