@@ -90,7 +90,8 @@ pub(super) struct Shared {
     opened_bytes: u64,
     /// Locked only briefly.
     current: Mutex<Current>,
-    /// The number of durable transactions. Locked for the duration of a transaction.
+    /// The number of durable transactions. It wraps, because a damaged file may hold any number.
+    /// Locked for the duration of a transaction.
     turn: Mutex<u64>,
     side: Mutex<Option<SideFile>>,
 }
@@ -216,9 +217,9 @@ impl Shared {
         if lock(&self.current).unshown {
             return Err(StoreError::Io("the last commit is not shown yet; show it first".into()));
         }
-        let mut merged = Merged::default();
-        match handle.write(*count + 1, commit, host, &mut merged) {
-            Ok(()) => *count += 1,
+        let (mut merged, next) = (Merged::default(), count.wrapping_add(1));
+        match handle.write(next, commit, host, &mut merged) {
+            Ok(()) => *count = next,
             Err(error) => {
                 self.retire(&handle, &error);
                 // Dropping a database closes it, which is slow. Do it outside the lock.
@@ -228,7 +229,7 @@ impl Shared {
                 if !is_there {
                     return Err(error);
                 }
-                *count += 1;
+                *count = next;
             }
         }
         Ok(merged)
@@ -256,7 +257,7 @@ impl Shared {
     fn reopen(&self, count: u64, may_be: bool) -> Result<bool, StoreError> {
         let opening = open::look(&self.disk, &self.options, &self.place)?;
         let found = opening.count();
-        if found != count && !(may_be && found == count + 1) {
+        if found != count && !(may_be && found == count.wrapping_add(1)) {
             // Nothing was written to the file, so the snapshot stays readable.
             let words = format!("it holds {found} transactions and {count} were reported: open it again");
             let error = StoreError::Io(words);

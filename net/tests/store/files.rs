@@ -159,6 +159,23 @@ fn a_missing_table_is_damage() {
     assert!(matches!(error, OpenError::Damaged { .. }) && error.to_string().contains("dots"), "{error}");
 }
 
+/// A fuzzer damaged the number of transactions in a file that is not verified. The next commit panicked.
+#[test]
+fn the_largest_number_of_transactions_wraps() {
+    let (_directory, path) = store(5);
+    let database = redb::Database::open(&path).unwrap();
+    let transaction = database.begin_write().unwrap();
+    let table = TableDefinition::<&[u8], &[u8]>::new("store");
+    assert!(transaction.open_table(table).unwrap().insert(&b"count"[..], &[0xff; 8][..]).unwrap().is_some());
+    transaction.commit().unwrap();
+    drop(database);
+    let (store, writer) = RedbStore::open(&path, &OpenOptions::default()).unwrap();
+    writer.set_host(b"key", Some(b"value")).unwrap();
+    store.close().unwrap();
+    let (_store, writer) = RedbStore::open(&path, &OpenOptions::default()).unwrap();
+    assert_eq!(writer.host(b"key").unwrap().unwrap(), b"value");
+}
+
 #[test]
 fn a_store_in_use_is_refused() {
     let (_directory, path) = store(5);
