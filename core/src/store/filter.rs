@@ -2,8 +2,10 @@
 //!
 //! Its hash has no secret. Keys that collide on purpose only cause the search that the filter would have saved.
 
-/// With 256 keys, about one test in 25 passes by chance.
-const WORDS: usize = 32;
+/// Pages leave filters out, to keep their download small.
+pub(super) const HAS_FILTERS: bool = !cfg!(target_family = "wasm");
+/// Eight bits for each key of a full leaf.
+const WORDS: usize = if HAS_FILTERS { 32 } else { 0 };
 
 /// See the module page.
 #[derive(Clone, Default)]

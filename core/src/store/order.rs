@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 
 use crate::codec::common_prefix;
 use crate::row::Bytes;
-use crate::store::filter::Filter;
+use crate::store::filter::{Filter, HAS_FILTERS};
 
 /// Most numbers in a leaf. Tests use small leaves, so that they split and empty often.
 const LEAF: usize = if cfg!(test) { 4 } else { 256 };
@@ -78,6 +78,9 @@ impl Order {
     /// The number of a key. For a missing key, this is faster than [`Order::find`].
     #[inline]
     pub(super) fn get(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Option<u32> {
+        if !HAS_FILTERS {
+            return self.find(key, key_of).ok().map(|position| self.number(position));
+        }
         let rank = self.rank(key);
         let node = self.leaf(rank);
         if self.filtered(rank).is_some_and(|index| !self.leaves[index].filter.may_have(node.head(key))) {
@@ -123,7 +126,7 @@ impl Order {
         let bound = key_of(right.cells[0].number).into();
         self.leaves.push(Leaf { bound, node: right, filter: Filter::default() });
         self.root.insert(rank, index, &|index| &self.leaves[index as usize].bound);
-        if self.leaves.len() == CACHED_LEAVES + 1 {
+        if HAS_FILTERS && self.leaves.len() == CACHED_LEAVES + 1 {
             return self.leaves.iter_mut().for_each(Leaf::refill_filter);
         }
         for index in [self.filtered(rank), self.filtered(rank + 1)].into_iter().flatten() {
@@ -193,7 +196,9 @@ impl Order {
     /// The index of a leaf whose filter is in use. The first leaf has none, and a small index does not keep them up to date.
     #[inline]
     fn filtered(&self, rank: usize) -> Option<usize> {
-        rank.checked_sub(1).filter(|_| self.is_large()).map(|at| self.root.cells[at].number as usize)
+        rank.checked_sub(1)
+            .filter(|_| HAS_FILTERS && self.is_large())
+            .map(|at| self.root.cells[at].number as usize)
     }
 
     fn leaf_mut(&mut self, rank: usize) -> &mut Node {
