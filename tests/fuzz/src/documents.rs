@@ -135,4 +135,25 @@ mod tests {
             assert_eq!((hash, chunk.as_slice()), (change.hash().0, change.raw_bytes()));
         }
     }
+
+    /// A fuzzer forged the author's next change, with a missing dependency. It stayed invisible, and hid the author's real one.
+    #[test]
+    fn an_edit_survives_a_stray_change_with_its_actor() {
+        let (mut document, loaded) = (begun(), begun().load());
+        document.splice("body", 0, 0, "next").expect("a small document");
+        let next = document.load().doc().get_changes(&loaded.doc().get_heads());
+        let author = next[0].actor_id();
+        let forge = |number: i64| {
+            let mut forged = (**loaded.doc()).clone();
+            for (actor, key) in [(LIAR.as_bytes().as_slice().into(), "missing"), (author.clone(), "stray")] {
+                let mut tx = forged.set_actor(actor).transaction();
+                tx.put(rejoin::automerge::ROOT, key, number).expect("a small change");
+                tx.commit();
+            }
+            forged.get_last_local_change().expect("it was just made")
+        };
+        // The larger hash wins.
+        let stray = (0..).map(forge).find(|change| change.hash().0[0] == 0xff).expect("one in 256");
+        documents(&[&[0][..], &body_of(stray.raw_bytes())].concat());
+    }
 }

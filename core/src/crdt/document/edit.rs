@@ -141,11 +141,11 @@ impl Loaded {
     /// Sets an actor that belongs to the writing replica and has no sequence numbers in use elsewhere.
     pub(super) fn begin<W: WriteRows>(&mut self, rows: &W) {
         let author = rows.author();
-        let (_, actor) = self.editor.take().filter(|(editor, _)| *editor == author).unwrap_or_else(|| {
-            let mut actor = author.as_bytes().to_vec();
-            actor.extend_from_slice(&rows.time().0.to_be_bytes());
-            (author, ActorId::from(actor))
-        });
+        let current = self.editor.take().filter(|(editor, _)| *editor == author).map(|(_, actor)| actor);
+        let times = (0..).map(|later| rows.time().0.wrapping_add(later).to_be_bytes());
+        let new = times.map(|time| ActorId::from([&author.as_bytes()[..], &time].concat()));
+        let actor = current.into_iter().chain(new).find(|actor| !self.stray_actors.contains(actor));
+        let actor = actor.expect("there are more times than strays");
         if self.doc.get_actor() != &actor {
             self.doc_mut().set_actor(actor.clone());
         }

@@ -21,6 +21,8 @@ pub struct Loaded {
     pub(super) pieces: BTreeSet<Piece>,
     /// The editing replica and its actor.
     pub(super) editor: Option<(ReplicaId, ActorId)>,
+    /// The actors of stored changes that did not become visible. Such a change may hide an edit with the same actor.
+    pub(super) stray_actors: BTreeSet<ActorId>,
     /// Whether the saved form is known to load: no rows were applied since the last check.
     pub(super) proven: bool,
     /// The number of edits so far.
@@ -42,6 +44,7 @@ impl Loaded {
             doc: Arc::new(Automerge::new_with_encoding(units)),
             pieces: BTreeSet::new(),
             editor: None,
+            stray_actors: BTreeSet::new(),
             proven: true,
             edits: 0,
             in_step: None,
@@ -124,6 +127,8 @@ impl Loaded {
         let whole = self.take_in(&found.fresh);
         if !whole || (gone && !self.is_covered()) {
             self.reload(rows)?;
+        } else {
+            self.note_strays(found.fresh);
         }
         Ok(true)
     }
@@ -136,7 +141,14 @@ impl Loaded {
         if !self.take_in(&found.fresh) {
             self.doc = Arc::new(settled(&found.fresh, self.doc.text_encoding()));
         }
+        self.note_strays(found.fresh);
         Ok(())
+    }
+
+    fn note_strays(&mut self, mut pieces: Vec<(Piece, Vec<u8>)>) {
+        pieces.retain(|(piece, _)| !self.shows(piece.hash()));
+        let changes = changes_in(&pieces, self.doc.text_encoding());
+        self.stray_actors.extend(changes.map(|change| change.actor_id().clone()));
     }
 
     /// Removes all rows of the document, including its history.
@@ -212,6 +224,12 @@ fn saved((piece, bytes): &(Piece, Vec<u8>), units: TextEncoding) -> Option<Autom
     loaded.flatten().filter(|doc| doc.get_heads() == [*hash])
 }
 
+/// The single changes among some pieces, and those in their saved documents.
+fn changes_in(pieces: &[(Piece, Vec<u8>)], units: TextEncoding) -> impl Iterator<Item = Change> {
+    let saved = pieces.iter().filter_map(move |piece| saved(piece, units));
+    pieces.iter().filter_map(change).chain(saved.flat_map(|doc| doc.get_changes(&[])))
+}
+
 impl Piece {
     /// Whether `bytes` decode and match the hash of this piece.
     pub(super) fn is_sound(&self, bytes: &[u8]) -> bool {
@@ -225,10 +243,8 @@ impl Piece {
 /// Of two changes with the same actor and sequence number, the larger hash wins. A rejected change does not affect unrelated ones. The
 /// result depends only on the rows, not on their order of arrival.
 fn settled(pieces: &[(Piece, Vec<u8>)], units: TextEncoding) -> Automerge {
-    let single = pieces.iter().filter_map(change);
-    let saved = pieces.iter().filter_map(|piece| saved(piece, units)).flat_map(|doc| doc.get_changes(&[]));
     let mut chosen = BTreeMap::<(ActorId, u64), Change>::new();
-    for change in single.chain(saved) {
+    for change in changes_in(pieces, units) {
         let place = (change.actor_id().clone(), change.seq());
         if chosen.get(&place).is_none_or(|other| other.hash() < change.hash()) {
             chosen.insert(place, change);
