@@ -18,7 +18,8 @@
 //! Concurrent cases:
 //! * *Append and append*: both apply, ordered by time.
 //! * *Append and trim*: a trim removes only what its writer saw. A concurrent entry stays, even if it is older.
-//! * *A cloned store appends under the original's id*: two entries may share a place. Both are shown.
+//! * *A cloned store appends under the original's id*: two entries may share a place. Both are shown, unless their values are equal.
+//! * *Two devices restore or import the same entry*: it is shown once.
 //!
 //! This view never changes an entry, and removes entries only by a trim. The space does not enforce that: any writer can overwrite or
 //! remove any row.
@@ -117,10 +118,13 @@ pub struct LogEntry {
     pub value: Value,
 }
 
-/// The entries of a row: one, unless two stores wrote under one id.
+/// The entries of a row: one, unless two stores wrote different values under one id.
 fn entries<'a>(key: &RowKey, live: &'a [Entry]) -> impl DoubleEndedIterator<Item = LogEntry> + 'a {
     let place = Place::from_bytes(key.element());
-    live.iter().filter_map(move |entry| {
+    live.iter().enumerate().filter_map(move |(at, entry)| {
+        if live[..at].iter().any(|earlier| earlier.payload == entry.payload) {
+            return None;
+        }
         let value = Value::decode(&entry.payload).ok()?;
         // An entry that was imported or restored keeps the time of its first write.
         let time = entry.timestamp().min(place?.time);
@@ -292,6 +296,21 @@ mod tests {
 
     fn texts(entries: &[LogEntry]) -> Vec<&str> {
         entries.iter().map(|entry| entry.value.as_str().unwrap()).collect()
+    }
+
+    /// The simulator found it: two devices undid a trim while they were apart, and the line came back twice.
+    #[test]
+    fn an_entry_that_two_devices_restore_is_shown_once() {
+        let place = Log::new(A).append("line").unwrap();
+        let [mut a, b, c] = [(1, "line"), (2, "other"), (3, "line")].map(|(replica, text)| {
+            let mut log = Log::new(ReplicaId::from_u128(replica));
+            assert!(log.write(|view, rows| view.import(rows, place, &text.into())).unwrap());
+            log
+        });
+        a.merge(&c);
+        assert_eq!((texts(&a.entries()), a.len()), (alloc::vec!["line"], 1));
+        a.merge(&b);
+        assert_eq!(texts(&a.entries()), ["line", "other"]);
     }
 
     #[test]
