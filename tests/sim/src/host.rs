@@ -1,18 +1,20 @@
 //! The simulated host of an engine: it delivers inputs, executes outputs, manages the disk, and runs the checks.
 
-use rejoin_core::Dot;
 use rejoin_core::engine::{Event, Input, Output, Reason, SessionId, Verdict};
 use rejoin_core::limits::{FRAME_BYTES, GOSSIP_BYTES};
 use rejoin_core::store::StoreError;
+use rejoin_core::{Dot, ReplicaId};
 
 use crate::counters::Sometimes;
 use crate::faults::Action;
-use crate::machine::Doom;
+use crate::machine::{Doom, Machine};
 use crate::network::Item;
 use crate::oracle::{Violation, broken};
 use crate::queue::Due;
 use crate::world::{World, flip_bit};
 
+/// The first byte of a frame with the heads of a bulk.
+pub(crate) const BULK_HEADS: u8 = 9;
 /// The first byte of the frame that ends a bulk.
 const BULK_END: u8 = 11;
 
@@ -105,7 +107,8 @@ impl World {
                     self.look_at(number)?;
                     // Only the transport protects the contents of a bulk. Even a damaged request breaks the guarantees, because
                     // the peer only sends what was requested.
-                    if commit.merge.is_some() && self.had_damaged_bulk(number) {
+                    let ended = self.machines[number].bulk_ended.filter(|_| commit.merge.is_some());
+                    if ended.is_some_and(|session| self.network.is_broken(session)) {
                         self.hostile = true;
                         self.oracle.exact = false;
                     }
@@ -221,9 +224,11 @@ impl World {
         self.oracle.exact && !self.hostile
     }
 
-    /// Whether the last bulk of a machine came over a stream that carried damage.
-    fn had_damaged_bulk(&self, number: usize) -> bool {
-        self.machines[number].bulk_ended.is_some_and(|session| self.network.is_broken(session))
+    /// Whether damaged heads of the last bulk explain a fork. Their chain tags are not signed, so one flipped bit may
+    /// show one false fork of another replica.
+    fn excuses_fork(&mut self, number: usize, replica: ReplicaId) -> bool {
+        let Machine { own, bulk_ended, damaged_heads, .. } = &mut self.machines[number];
+        *own != Some(replica) && damaged_heads.take_if(|session| Some(*session) == *bulk_ended).is_some()
     }
 
     /// Checks that an engine only closes a stream that carried damage. A fork of a replica's id is not misbehaviour.
@@ -238,8 +243,7 @@ impl World {
         let honest = self.is_honest();
         match event {
             Event::Saved { dot } => return self.saved(number, dot),
-            // The chain tags of a bulk are not signed. A damaged one shows a fork before anything is merged.
-            Event::Fork { replica } if honest && !self.had_damaged_bulk(number) => {
+            Event::Fork { replica } if honest && !self.excuses_fork(number, replica) => {
                 return broken("fork", format!("{replica:?} never forked"));
             }
             Event::Fork { .. } => {

@@ -62,6 +62,8 @@ pub struct Machine {
     pub fail_next: bool,
     /// The stream on which the last bulk ended.
     pub bulk_ended: Option<SessionId>,
+    /// The stream on which a bulk's heads arrived damaged, until they have shown a false fork.
+    pub damaged_heads: Option<SessionId>,
     /// It has received a hello or a root from a peer since it was opened.
     pub heard: bool,
     /// The number of renames of its engine since it was opened, as of the last query.
@@ -96,6 +98,7 @@ impl Machine {
             lineage: mix(number as u64),
             fail_next: false,
             bulk_ended: None,
+            damaged_heads: None,
             heard: false,
             renames: 0,
             own: None,

@@ -8,7 +8,7 @@ use crate::counters::{Counters, Sometimes};
 use crate::documents::Word;
 use crate::draw::{Draw, stream};
 use crate::faults::Faults;
-use crate::host::kind_of;
+use crate::host::{BULK_HEADS, kind_of};
 use crate::machine::{Doom, Machine};
 use crate::network::{Arrival, Item, Network};
 use crate::oracle::{Oracle, Violation, broken};
@@ -214,6 +214,9 @@ impl World {
             Item::Damaged(frame) => {
                 self.counters.saw(Sometimes::FrameDamaged);
                 self.trace.note(self.now, machine, b"damage", format_args!("the next frame is damaged"));
+                if kind_of(&frame) == Some(BULK_HEADS) {
+                    self.machines[machine].damaged_heads = Some(session);
+                }
                 self.input(machine, Input::Received { session, frame })?;
                 // A transport that delivers damaged frames usually fails soon.
                 if self.draw.chance(500) {
