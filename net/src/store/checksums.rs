@@ -10,8 +10,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
-use thiserror::Error;
-
+use super::error::ChangedPage;
 use super::length::PAGE_BYTES;
 use super::place::owners_file;
 
@@ -29,11 +28,6 @@ pub fn checksum_file(path: &Path) -> PathBuf {
     name.push(".checksums");
     name.into()
 }
-
-/// The error of a read whose bytes differ from those that were written.
-#[derive(Debug, Error)]
-#[error("the page at byte {0} has changed on the disk; the next opening verifies the whole file")]
-pub(super) struct ChangedPage(u64);
 
 #[derive(Debug)]
 pub(super) struct Checksums {

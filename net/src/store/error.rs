@@ -9,7 +9,10 @@ use std::path::PathBuf;
 use rejoin_core::store::StoreError;
 use thiserror::Error;
 
-use super::checksums::ChangedPage;
+/// The error of a read whose bytes differ from those that were written.
+#[derive(Debug, Error)]
+#[error("the page at byte {0} has changed on the disk; the next opening verifies the whole file")]
+pub(super) struct ChangedPage(pub(super) u64);
 
 /// The reason why a store was not opened. The file is unchanged, except after [`OpenError::Unready`].
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
