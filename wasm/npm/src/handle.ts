@@ -2,12 +2,12 @@
 import { Commit } from "./commit.js";
 import type * as raw from "./glue.js";
 import type { Keeping } from "./home.js";
+import type { Presence } from "./presence.js";
 import { Source, type Readable } from "./readable.js";
 import { boundsOf, limitOf, type Range } from "./rows/range.js";
 import type { Snapshot } from "./rows/sorted.js";
 import { RowCache, type Changed, type Show } from "./rows/cache.js";
 import { Views } from "./rows/views.js";
-import type { Presence } from "./space.js";
 
 /** The space of a handle. */
 export interface Owner {

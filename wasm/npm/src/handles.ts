@@ -8,7 +8,7 @@ import type { Readable } from "./readable.js";
 import { mapOf, showEntry, type Entry } from "./rows/large-map.js";
 import type { Range } from "./rows/range.js";
 import { updated } from "./update.js";
-import { copy } from "./values.js";
+import { copy, type Lives } from "./values.js";
 
 const showElement = <T>(_key: unknown, element: unknown): T => element as T;
 
@@ -33,12 +33,6 @@ export class Counter extends Handle<raw.Counter, number> {
     if (typeof value === "number") return value;
     throw new RangeError("this counter is beyond 2^53");
   }
-}
-
-/** The lifetime of a value. */
-export interface Lives {
-  /** Milliseconds until the value expires. By default a stored value never expires. */
-  ttl?: number;
 }
 
 /** Writing a value that is already there changes nothing, unless it is forced. */

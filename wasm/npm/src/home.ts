@@ -4,7 +4,7 @@ import type * as raw from "./glue.js";
 import { Links, type Linked } from "./links.js";
 import { canWrite, later, load, whole, writing } from "./load.js";
 import { Network, type Reaching } from "./network.js";
-import type { Incident, Outdated, Peer } from "./space.js";
+import type { Incident, Outdated, Peer } from "./status.js";
 import type { Storage } from "./storage.js";
 
 /** An incident, with an id that tells it from others with the same text. */

@@ -9,7 +9,7 @@ import { whole } from "./load.js";
 import type { Dialled, Net } from "./network/glue.js";
 import { Source } from "./readable.js";
 import { RejoinError } from "./errors.js";
-import type { Incident } from "./space.js";
+import type { Incident } from "./status.js";
 import { pace } from "./task.js";
 
 /** Network options of a database. */

@@ -2,7 +2,8 @@
 import { useMemo, useSyncExternalStore } from "react";
 
 import { Source, type Readable } from "./readable.js";
-import type { Space, Status } from "./space.js";
+import type { Space } from "./space.js";
+import type { Status } from "./status.js";
 import { Given } from "./values.js";
 
 /**

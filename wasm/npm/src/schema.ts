@@ -2,7 +2,7 @@ import { Counter, List, Log, LwwMap, OrSet, Register } from "./handles.js";
 import type { Owner } from "./handle.js";
 import type * as raw from "./glue.js";
 import { writing } from "./load.js";
-import type { Presence } from "./space.js";
+import type { Presence } from "./presence.js";
 import { Table, type Step } from "./table.js";
 import { Text } from "./text/text.js";
 import type { Storable, Unstorable } from "./values.js";

@@ -3,57 +3,14 @@ import { RejoinError } from "./errors.js";
 import type * as raw from "./glue.js";
 import { Changes } from "./glue.js";
 import { Collection } from "./handle.js";
-import type { Lives } from "./handles.js";
-import type { Keeping, Said } from "./home.js";
+import type { Keeping } from "./home.js";
 import { whole } from "./load.js";
 import { Source, type Readable } from "./readable.js";
 import { Members } from "./members.js";
+import { Presence } from "./presence.js";
 import type { Field, Handles, Schema } from "./schema.js";
-import { copy, equal, isPlain, type Storable } from "./values.js";
-
-/** Another device that holds the space too. */
-export interface Peer {
-  readonly id: string;
-  readonly online: boolean;
-  /** Whether both devices reported the same root hash after the last change. */
-  readonly inSync: boolean;
-  /** When the roots last matched, in milliseconds since 1970. */
-  readonly provenAt: number | null;
-  /** The number of changes known here that the peer has not acknowledged. */
-  readonly behind: number;
-}
-
-/** A device that needs an update of rejoin, because it lacks a feature of the space. */
-export interface Outdated {
-  /** The id of the peer to update, or `null` for this device. */
-  readonly peer: string | null;
-  readonly feature: string;
-  /** Whether the space requires the feature, so that the device does not sync. Otherwise it only cannot show that data. */
-  readonly required: boolean;
-  /** A description to show to the user. */
-  readonly text: string;
-}
-
-/** The sync status of a space. */
-export interface Status {
-  /** `alone`: no peer is connected. `in-sync`: all connected peers have the same root hash. Otherwise `syncing`. */
-  readonly state: "alone" | "syncing" | "in-sync";
-  /** The status as text, to show to the user. */
-  readonly text: string;
-  /** Changes of this device that no other device is known to store. */
-  readonly unsynced: number;
-  /** The unsynced changes that exist only in this tab, because the tab that owns the database has not stored them yet. */
-  readonly onlyHere: number;
-  /** The number of replica ids that have ever written. */
-  readonly replicas: number;
-  readonly peers: readonly Peer[];
-  /** While this device catches up with a peer: the number of rows that have arrived so far. */
-  readonly received?: number;
-  /** While no peer is connected: why a full node has turned this device away. Dialling continues. */
-  readonly refusal?: string;
-  /** The devices that need an update, if there are any. */
-  readonly outdated?: readonly Outdated[] | undefined;
-}
+import type { Incident, Status } from "./status.js";
+import { equal } from "./values.js";
 
 class StatusSource extends Source<Status> {
   constructor(private readonly keeping: Keeping) {
@@ -91,13 +48,6 @@ class StatusSource extends Source<Status> {
 /** A version vector: the number of changes seen from each replica. It can be compared on another device. */
 export type Version = ReadonlyMap<string, number>;
 
-/** An event that the app may want to report, such as a lost change. */
-export interface Incident {
-  readonly code: string;
-  /** A description to show to the user. */
-  readonly text: string;
-}
-
 class Incidents extends Source<readonly Incident[]> {
   #byId = new Map<string, Incident>();
   #list: readonly Incident[] = [];
@@ -112,86 +62,6 @@ class Incidents extends Source<readonly Incident[]> {
     const list = [...this.#byId.values()];
     if (list.length !== this.#list.length || list.some((incident, at) => incident !== this.#list[at])) this.#list = list;
     return this.#list;
-  }
-}
-
-/** Another device that is present now. */
-export interface Here<T = unknown> {
-  readonly device: string;
-  /** The presence value that it published. */
-  readonly value: T;
-}
-
-/**
- * The devices that are present now, each with a value that it publishes, such as a name, a colour or a cursor.
- *
- * Presence is not stored, and is not part of the data.
- */
-export class Presence<T = unknown> extends Source<readonly Here<T>[]> {
-  /** Whether any presence has arrived since the space was opened. */
-  #heard = false;
-  /** What the app has set in this tab. */
-  #own: Said;
-  /** The caret of the editor that has the focus, and that editor. */
-  #caret: { readonly of: object; readonly value: object } | undefined;
-
-  /** @internal */
-  constructor(
-    private readonly raw: raw.Space,
-    private readonly keeping: Keeping,
-  ) {
-    super();
-  }
-
-  /**
-   * Publishes this device's presence value, of at most 1,024 bytes. Peers that connect later get it too.
-   *
-   * It stays until any tab sets another value. Peers show it for `ttl` milliseconds after they last received it: 15 seconds by
-   * default, five minutes at most.
-   */
-  set(value: T & Storable, { ttl }: Lives = {}): void {
-    this.#say([value, ttl]);
-    this.#own = [copy(value), ttl];
-  }
-
-  /** Clears this tab's presence value. If another tab of this device has one, peers see that value. */
-  clear(): void {
-    this.#say(undefined);
-    this.#own = undefined;
-  }
-
-  /** Publishes or withdraws an editor's caret, as the field `caret` of the app's value. @internal */
-  caret(of: object, value: object | undefined): void {
-    if (value === undefined ? this.#caret?.of !== of : this.#caret?.of === of && equal(this.#caret.value, value)) return;
-    this.#caret = value && { of, value };
-    try {
-      this.#say(this.#own);
-    } catch {
-      // The database is closed.
-    }
-  }
-
-  #say(own: Said): void {
-    const [value, ttl] = own ?? [{}, undefined];
-    if (this.#caret !== undefined && typeof value === "object" && value !== null && isPlain(value)) {
-      try {
-        return this.keeping.say([{ ...value, caret: this.#caret.value }, ttl]);
-      } catch {
-        // The app's value alone may still fit.
-      }
-    }
-    this.keeping.say(own);
-  }
-
-  override changed(): void {
-    this.#heard = true;
-    super.changed();
-  }
-
-  protected read(): readonly Here<T>[] {
-    // The module part that reads presence may not be loaded yet.
-    if (!this.#heard) return [];
-    return this.raw.present().map(([device, value]) => ({ device, value: value as T }));
   }
 }
 

@@ -24,6 +24,12 @@ export type Unstorable<T, Depth extends unknown[] = []> = unknown extends T
         ? T
         : Unstorable<T extends readonly (infer Item)[] ? Item : T[keyof T], [...Depth, unknown]>;
 
+/** The lifetime of a value. */
+export interface Lives {
+  /** Milliseconds until the value expires. By default a stored value never expires. */
+  ttl?: number;
+}
+
 /** Compares two values deeply. Anything that is not a storable value, a `Map` or a `Set` is compared by identity. */
 export function equal(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;

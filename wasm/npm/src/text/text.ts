@@ -3,7 +3,7 @@ import type { Commit } from "../commit.js";
 import { RejoinError } from "../errors.js";
 import type * as raw from "../glue.js";
 import { Handle, type Owner } from "../handle.js";
-import type { Presence } from "../space.js";
+import type { Presence } from "../presence.js";
 import type { Storable, Value } from "../values.js";
 import { TextWriter, type Block, type Embed, type Grow } from "./writer.js";
 
