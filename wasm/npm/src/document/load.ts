@@ -8,7 +8,7 @@ let loaded = false;
 
 /** Loads the document module. `create` and `join` do this for you; await it before `db.space` with a text or document. */
 export const loadDocuments: () => Promise<void> = once(async () => {
-  await Promise.all([init({ module_or_path: await documentModule.bytes() }), whole()]);
+  await Promise.all([documentModule.bytes().then((bytes) => init({ module_or_path: bytes })), whole()]);
   loaded = true;
 });
 
