@@ -143,9 +143,11 @@ export async function set(t) {
 /** Creates a temporary browser profile. */
 export async function profile(t) {
   const path = await mkdtemp(join(tmpdir(), "rejoin-browser-"));
-  t.after(() => rm(path, { recursive: true, force: true, maxRetries: 10 }));
+  t.after(() => remove(path));
   return path;
 }
+
+const remove = (path) => rm(path, { recursive: true, force: true, maxRetries: 10 });
 
 export function launch(t, userDataDir, args = []) {
   return started(t, { executablePath: chromium(), userDataDir }, args);
@@ -155,7 +157,11 @@ export function launch(t, userDataDir, args = []) {
 async function started(t, options, args = []) {
   // Without a graphics card, Chromium would emulate one.
   const browser = await puppeteer.launch({ ...options, args: ["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer", ...args] });
-  t.after(() => browser.close().catch(() => {}));
+  t.after(async () => {
+    await browser.close().catch(() => {});
+    // The profile's own hook has run by now, and a closing browser writes the folder again.
+    await remove(options.userDataDir);
+  });
   return browser;
 }
 
@@ -172,7 +178,7 @@ export async function page(t, browser, url) {
   const errors = [];
   page.on("pageerror", (error) => errors.push(error.message));
   // The browser itself logs failed connections.
-  const expected = (message) => /favicon/.test(message.location().url ?? "") || /^WebSocket connection to /.test(message.text());
+  const expected = (message) => /favicon/.test(message.location().url ?? "") || message.text().startsWith("WebSocket connection to ");
   page.on("console", (message) => message.type() === "error" && !expected(message) && errors.push(message.text()));
   t.after(() => {
     if (errors.length > 0) throw new Error(errors.join("\n"));
