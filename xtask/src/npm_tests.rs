@@ -33,6 +33,7 @@ fn browser_tests(top: &Path, files: &str) -> Result<Line, String> {
 
 pub(crate) fn node(top: &Path) -> Result<(), String> {
     let package = built(top)?;
+    run(top, "wasm/npm/node_modules/.bin/oxlint --report-unused-disable-directives --deny-warnings")?;
     for project in [
         "types",
         "types/server.json",

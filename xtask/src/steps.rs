@@ -53,7 +53,7 @@ pub(crate) const ALL: &[Step] = {
         Step { name: "gateway",   lane: Foreground, work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },
         Step { name: "install",   lane: Foreground, work: install::run,           about: "the crates, the archive and the git address, used from outside" },
         Step { name: "npm",       lane: Packing,    work: npm::pack,              about: "builds and packs the npm package" },
-        Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "its types, and its tests in Node" },
+        Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "lints, types, and its tests in Node" },
         Step { name: "browser",   lane: Package,    work: npm_tests::browser,     about: "its tests in Chromium" },
         Step { name: "tarball",   lane: Package,    work: npm_tests::tarball,     about: "the installed tarball, with bundlers and released programs" },
         Step { name: "native",    lane: Package,    work: npm_tests::native,      about: "WebAssembly against the native simulator and desktop board" },

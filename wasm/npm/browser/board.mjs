@@ -90,7 +90,7 @@ export async function tab(t, browser, url, { width = 1280, height = 800, isPhone
   page.on("pageerror", (error) => errors.push(error.message));
   // The browser itself logs failed connections.
   const expected = (message) =>
-    /^WebSocket connection to /.test(message.text()) || /^Failed to load resource: net::/.test(message.text()) || warns?.test(message.text());
+    /^(WebSocket connection to |Failed to load resource: net::)/.test(message.text()) || warns?.test(message.text());
   page.on("console", (message) => ["error", "warn"].includes(message.type()) && !expected(message) && errors.push(message.text()));
   t.after(() => assert.deepEqual(errors, []));
   await page.setViewport({ width, height, isMobile: isPhone, hasTouch: isPhone });

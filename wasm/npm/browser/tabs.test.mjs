@@ -167,7 +167,7 @@ test("an owner that crashes while all write loses nothing that was awaited, twen
   const { server, launch } = await set(t);
   const browser = await launch();
   const writers = [];
-  let all = [];
+  const all = [];
   const open = async () => {
     const tab = await page(t, browser, server.url);
     await tab.evaluate(OPEN);

@@ -67,7 +67,7 @@ async function write(board) {
   // As many as make every table grow.
   for (let n = 0; n < 200; n += 1) board.$.batch(() => [board.likes.add(2), board.tasks.set(`${n}`, { n }), board.items.push(n)]);
   board.items.delete(board.items.push("gone").value);
-  board.said.length;
+  void board.said.length;
   board.tasks.conflicts("both 0");
   board.title.conflicts();
   board.tasks.delete("both");

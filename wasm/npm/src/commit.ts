@@ -26,6 +26,7 @@ export class Commit<T = void> implements PromiseLike<T> {
     this.#keeping = keeping;
   }
 
+  // oxlint-disable-next-line unicorn/no-thenable -- apps await a commit
   then<A = T, B = never>(
     done?: ((value: T) => A | PromiseLike<A>) | null,
     failed?: ((reason: unknown) => B | PromiseLike<B>) | null,

@@ -21,7 +21,10 @@ export function updated<Old, New>(value: Old, change: (value: Old) => New): New 
         read.add(name);
         return field;
       };
-      Object.defineProperty(record, name, { get, set: (next: unknown) => (field = next) });
+      const set = (next: unknown): void => {
+        field = next;
+      };
+      Object.defineProperty(record, name, { get, set });
     }
   };
   const carry = (old: unknown, next: unknown): unknown => {

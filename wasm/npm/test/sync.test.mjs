@@ -267,7 +267,7 @@ test("a device reports a feature of a later version", async (t) => {
 
 test("a majority counts voters, and readFrom syncs before a read", async (t) => {
   const { net, boards: all } = await boards(3, t);
-  const [a, b, c] = all;
+  const [a, , c] = all;
   await net.settle(all);
   await assert.rejects(a.likes.add(1).confirmed("majority"), { code: "NO_VOTERS" });
   const ids = net.dbs.map((db) => db.id);

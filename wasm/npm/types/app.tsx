@@ -123,6 +123,7 @@ interface Tree {
 export const generic = <T extends object>(initial: T) => ({ rows: map<T>(), one: register(initial) }) satisfies Schema;
 
 export async function parts(db: Db): Promise<unknown[]> {
+  // oxlint-disable-next-line typescript/no-explicit-any -- apps may use it
   const board = await db.spaceOrCreate("board", { ...schema, trees: map<Tree>(), anything: map(), loose: list<any>() });
   const name: string | undefined = board.here.value[0]?.value.name;
   const task: Task | undefined = board.tasks.key("t1").value;

@@ -22,7 +22,7 @@ export function sameEnds(old: readonly Node[], now: readonly Node[]): [start: nu
 
 const textOf = (runs: readonly Run[]): string => runs.map(({ text }) => text).join("");
 /** The marks of each UTF-16 unit. */
-const spread = (runs: readonly Run[]): Marks[] => runs.flatMap(({ text, marks }) => new Array<Marks>(text.length).fill(marks));
+const spread = (runs: readonly Run[]): Marks[] => runs.flatMap(({ text, marks }) => Array<Marks>(text.length).fill(marks));
 
 /** The steps between two texts. If they have the same number of lines, the lines that did not change keep their letters. */
 function stepsBetween(old: string, now: string, caret: number): Step[] {
