@@ -178,24 +178,35 @@ impl Hubs {
     }
 
     /// Waits until the fleet says that it is balanced, and each running hub has exactly the spaces that it holds.
+    ///
+    /// It fails only if no copy moves for a long time. A debug build needs many minutes to move 1,000 spaces.
     #[track_caller]
     pub(crate) fn settle(&self) {
-        let deadline = Instant::now() + PATIENCE;
-        while !(self.status().is_balanced() && self.is_placed()) {
+        let (mut seen, mut deadline) = (BTreeSet::new(), Instant::now());
+        loop {
+            let (is_balanced, misplaced) = (self.status().is_balanced(), self.misplaced());
+            if is_balanced && misplaced == 0 {
+                return;
+            }
+            if seen.insert(misplaced) {
+                deadline = Instant::now() + PATIENCE;
+            }
             assert!(Instant::now() < deadline, "the fleet does not settle: {:#?}", self.status());
             std::thread::sleep(self[0].timing.look);
         }
     }
 
-    fn is_placed(&self) -> bool {
+    /// The number of copies that running hubs lack, or should not have.
+    fn misplaced(&self) -> usize {
         let layout = self[0].fleet().layout().expect("a directory");
         let have: Vec<_> =
             self.0.iter().filter(|hub| hub.is_running()).map(|hub| (hub.node().id(), hub.spaces())).collect();
-        have.iter().flat_map(|(_, spaces)| spaces).collect::<BTreeSet<_>>().into_iter().all(|space| {
+        let wrong = |space| {
             let holders = layout.holders(space);
-            have.iter()
-                .all(|(peer, spaces)| spaces.contains(space) == holders.iter().any(|hub| hub.peer == *peer))
-        })
+            let holds = |peer| holders.iter().any(|hub| hub.peer == peer);
+            have.iter().filter(|(peer, spaces)| spaces.contains(space) != holds(*peer)).count()
+        };
+        have.iter().flat_map(|(_, spaces)| spaces).collect::<BTreeSet<_>>().into_iter().map(wrong).sum()
     }
 }
 
