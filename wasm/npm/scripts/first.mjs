@@ -1,6 +1,7 @@
 // Finds the functions that a page needs first. The first part of the module opens a database and shows it; the second creates a space
 // and writes. Takes a module that records which functions run (see wasm/bind/src/split.rs), and an output file.
 // Each line of that file has the index of a function and the number of its part.
+// A few functions run only on some runs, so the sizes vary by a few hundred bytes. budget.json must leave room for that.
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
