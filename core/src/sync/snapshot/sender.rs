@@ -69,6 +69,11 @@ impl SnapshotSender {
         }))
     }
 
+    /// Whether an `Offer` waits for its acceptance.
+    pub(crate) const fn has_open_offer(&self) -> bool {
+        self.offered.is_some()
+    }
+
     /// Ignores the acceptance of an older offer: the peer will accept the newer one when it arrives.
     pub(crate) fn on_accept(&mut self, Accept { number, round, staged }: Accept) {
         let Some(upload) = self.offered.take_if(|upload| upload.offer == Some(number)) else { return };

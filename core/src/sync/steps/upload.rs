@@ -23,7 +23,8 @@ impl Session {
     }
 
     pub(crate) fn on_bulk_ask<S: Store>(&mut self, cx: &mut Context<'_, S>, ask: BulkAsk) {
-        if self.may_publish(cx) {
+        // A request that crosses an offer is dropped by the peer. Its snapshot would count as delivered here.
+        if self.may_publish(cx) && !self.sender.has_open_offer() {
             let contested = self.peer.forks.contested(&cx.space.durable.heads);
             self.sender
                 .on_ask(ask, Upload::new(cx.space, &self.peer.vector, self.summary.vector(), contested));
