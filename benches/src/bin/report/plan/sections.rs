@@ -427,7 +427,7 @@ fn durable() -> Section {
 }
 
 fn live() -> Section {
-    let why = "two signatures and two verifications take about 130 us. An update also passes through more queues than a raw \
+    let why = "a round trip needs two signatures and two verifications. An update also passes through more queues than a raw \
                stream: engine, commit, driver, frame, engine, commit, watch";
     Section {
         id: "W13",
