@@ -179,16 +179,16 @@ impl Hubs {
 
     /// Waits until the fleet says that it is balanced, and each running hub has exactly the spaces that it holds.
     ///
-    /// It fails only if no copy moves for a long time. A debug build needs many minutes to move 1,000 spaces.
+    /// With `REJOIN_FULL`, the time limit starts again while copies move: a debug build needs minutes for 1,000 spaces.
     #[track_caller]
     pub(crate) fn settle(&self) {
-        let (mut seen, mut deadline) = (BTreeSet::new(), Instant::now());
+        let (mut seen, mut deadline) = (BTreeSet::new(), Instant::now() + PATIENCE);
         loop {
             let (is_balanced, misplaced) = (self.status().is_balanced(), self.misplaced());
             if is_balanced && misplaced == 0 {
                 return;
             }
-            if seen.insert(misplaced) {
+            if rejoin_testkit::sample_or(false, seen.insert(misplaced)) {
                 deadline = Instant::now() + PATIENCE;
             }
             assert!(Instant::now() < deadline, "the fleet does not settle: {:#?}", self.status());
