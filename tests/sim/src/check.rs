@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use rejoin_core::Dot;
+use rejoin_core::limits::HEAD_TAGS;
 use rejoin_core::row::RowKey;
 
 use crate::counters::Sometimes;
@@ -18,6 +19,9 @@ impl World {
         self.maybe_read_feed(number)?;
         let seen = self.machines[number].engine().version_vector();
         if seen != self.machines[number].seen {
+            if self.renamed_imaged_writes(number) {
+                self.oracle.exact = false;
+            }
             let vector = self.plain(number, &seen)?;
             self.machines[number].seen = seen;
             self.check_durable_first(number, &vector)?;
@@ -39,6 +43,16 @@ impl World {
             1..6 => self.check_rows(number),
             _ => Ok(()),
         }
+    }
+
+    /// Whether a machine has renamed writes that its image continued from. No dot has two meanings then, but the image is
+    /// further ahead than its tags reach, so the machine cannot see that. This is the ledger's case *imaged*.
+    fn renamed_imaged_writes(&self, number: usize) -> bool {
+        let machine = &self.machines[number];
+        let Some(author) = machine.own.and_then(|own| self.oracle.record.author(&own)) else { return false };
+        machine.went_back
+            && self.oracle.record.between(author, machine.view.vector.seq(author), u64::MAX).len() > HEAD_TAGS
+            && machine.engine().stats().renames > machine.renames
     }
 
     /// Converts an engine's version vector to the oracle's author numbers.
