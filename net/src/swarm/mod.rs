@@ -8,6 +8,7 @@ mod behaviour;
 mod certificate;
 mod circuits;
 mod connections;
+mod dial;
 mod dialer;
 mod door;
 #[cfg(not(target_family = "wasm"))]

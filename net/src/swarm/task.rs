@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use libp2p::core::ConnectedPoint;
+use libp2p::core::transport::PortUse;
 use libp2p::identity::Keypair;
 #[cfg(not(target_family = "wasm"))]
 use libp2p::mdns;
-use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::swarm::{ConnectionId, DialError, SwarmEvent};
-use libp2p::{Multiaddr, PeerId, Swarm, identify, ping, relay};
+use libp2p::{PeerId, Swarm, identify, ping, relay};
 use litemap::LiteMap;
 use tokio::sync::{mpsc, watch};
 use tracing::debug;
@@ -19,6 +19,7 @@ use tracing::debug;
 use super::behaviour::{Behaviour, BehaviourEvent, limits};
 use super::circuits::Circuits;
 use super::connections::{Connections, remote_address};
+use super::dial::{self, Awaited, FIRST_PORT, in_words};
 use super::dialer::Dialer;
 use super::door::Door;
 use super::listeners::Listeners;
@@ -31,9 +32,7 @@ use super::topics::{self, Topics};
 use super::transports::swarm;
 use crate::host::{Instant, until};
 use crate::network::address::{is_relayed, peer_of};
-use crate::network::{
-    Answer, Command, Connected, FullNode, Kept, NetworkError, Routes, Settings, Stream, Watches,
-};
+use crate::network::{Command, Connected, FullNode, Kept, NetworkError, Routes, Settings, Stream, Watches};
 use crate::wire::Patience;
 
 /// When two peers find each other, the one with the larger id waits this long before it dials: one connection is enough.
@@ -68,8 +67,7 @@ pub(super) struct Task {
     listeners: Listeners,
     peers: watch::Sender<LiteMap<PeerId, Connected>>,
     kept: watch::Sender<Vec<Kept>>,
-    /// Dials for which a caller waits. It may have stopped waiting.
-    dials: HashMap<ConnectionId, (Multiaddr, Answer<PeerId>)>,
+    dials: HashMap<ConnectionId, Awaited>,
     /// When the last message was published.
     published: Option<Instant>,
     paused: bool,
@@ -176,7 +174,7 @@ impl Task {
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         match command {
             Command::Listen { address, answer } => self.listeners.listen(&mut self.swarm, address, answer),
-            Command::Dial { address, answer } => self.dial(address, answer),
+            Command::Dial { address, answer } => self.dial(Awaited { address, port: FIRST_PORT, answer }),
             Command::Keep { address } => {
                 self.dialer.keep(address);
                 self.show_kept();
@@ -218,7 +216,7 @@ impl Task {
         }
     }
 
-    fn dial(&mut self, address: Multiaddr, answer: Answer<PeerId>) {
+    fn dial(&mut self, Awaited { address, port, answer }: Awaited) {
         if self.paused {
             let error = "this node is paused: resume it to reach others".into();
             let _ = answer.send(Err(NetworkError::Dial { address, error }));
@@ -233,17 +231,17 @@ impl Task {
             let _ = answer.send(Ok(peer));
             return;
         }
-        let options = dial_options(&address);
+        let options = dial::options(&address, port);
         let connection = options.connection_id();
         match self.swarm.dial(options) {
-            Ok(()) => drop(self.dials.insert(connection, (address, answer))),
+            Ok(()) => drop(self.dials.insert(connection, Awaited { address, port, answer })),
             Err(error) => drop(answer.send(Err(NetworkError::Dial { address, error: in_words(&error) }))),
         }
     }
 
     fn dial_due(&mut self) {
         for address in self.dialer.take_due(|peer| self.connections.has(peer)) {
-            let options = dial_options(&address);
+            let options = dial::options(&address, FIRST_PORT);
             let connection = options.connection_id();
             match self.swarm.dial(options) {
                 Ok(()) => self.dialer.on_dialling(&address, connection),
@@ -254,6 +252,19 @@ impl Task {
             }
         }
         self.show_kept();
+    }
+
+    fn on_dial_failure(&mut self, connection: ConnectionId, error: &DialError) {
+        debug!(%error, "dial failed");
+        self.dialer.on_failure(connection, error, &in_words(error));
+        self.show_kept();
+        match self.dials.remove(&connection) {
+            Some(dial) if dial.may_have_crossed(error) => self.dial(Awaited { port: PortUse::New, ..dial }),
+            Some(Awaited { address, answer, .. }) => {
+                let _ = answer.send(Err(NetworkError::Dial { address, error: in_words(error) }));
+            }
+            None => {}
+        }
     }
 
     fn on_event(&mut self, event: SwarmEvent<BehaviourEvent>) {
@@ -288,12 +299,7 @@ impl Task {
                 self.forget(peer_id, connection_id);
             }
             SwarmEvent::OutgoingConnectionError { connection_id, error, .. } => {
-                debug!(%error, "dial failed");
-                self.dialer.on_failure(connection_id, &error, &in_words(&error));
-                self.show_kept();
-                if let Some((address, answer)) = self.dials.remove(&connection_id) {
-                    let _ = answer.send(Err(NetworkError::Dial { address, error: in_words(&error) }));
-                }
+                self.on_dial_failure(connection_id, &error);
             }
             SwarmEvent::Behaviour(event) => self.on_protocol(event),
             _ => {}
@@ -404,7 +410,7 @@ impl Task {
             self.connections.add(peer, connection, connected);
             self.show(peer);
         }
-        if let Some((_, answer)) = asked {
+        if let Some(Awaited { answer, .. }) = asked {
             let _ = answer.send(Ok(peer));
         }
     }
@@ -468,34 +474,4 @@ impl Task {
             mdns::Event::Expired(gone) => gone.iter().for_each(|(_, address)| self.dialer.lose(address)),
         }
     }
-}
-
-/// Why a dial failed, without libp2p's wrappers.
-fn in_words(error: &DialError) -> String {
-    match error {
-        DialError::Transport(_) if cfg!(target_family = "wasm") => {
-            "no node answers there, or this page may not dial it: browsers do not say which".into()
-        }
-        DialError::Transport(failures) => {
-            let innermost = |error: &dyn std::error::Error| {
-                let mut error: &dyn std::error::Error = error;
-                while let Some(source) = error.source() {
-                    error = source;
-                }
-                error.to_string()
-            };
-            failures.first().map_or_else(|| "no address answers".into(), |(_, error)| innermost(error))
-        }
-        DialError::WrongPeerId { obtained, .. } => {
-            format!("another node answers there, with the id {obtained}")
-        }
-        DialError::LocalPeerId { .. } => "that is this node itself".into(),
-        other => other.to_string(),
-    }
-}
-
-/// By default libp2p dials from the listening port. Windows sockets may refuse to bind that port again, as they do in Wine.
-fn dial_options(address: &Multiaddr) -> DialOpts {
-    let options = DialOpts::unknown_peer_id().address(address.clone());
-    if cfg!(windows) { options.allocate_new_port().build() } else { options.build() }
 }

@@ -103,6 +103,27 @@ async fn a_dial_may_take_longer_than_five_seconds() {
     );
 }
 
+/// Two nodes dialled each other at once, each from its listening port. TCP made one connection of that, both ends began the
+/// handshake, and both dials failed with "input error". To its dialler, such a connection looks like an echo.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_dial_that_crosses_the_dial_of_its_peer_succeeds() {
+    let (ada, bo) = (Setup::new().start().await, Setup::new().start().await);
+    let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+    let address = format!("/ip4/127.0.0.1/tcp/{}", listener.local_addr().expect("bound").port());
+    let (target, listening) = (port(&ada.address()), port(&bo.address()));
+    tokio::spawn(async move {
+        let (mut near, mut from) = listener.accept().await?;
+        while from.port() == listening {
+            let (mut reader, mut writer) = near.split();
+            let _ = tokio::io::copy(&mut reader, &mut writer).await;
+            (near, from) = listener.accept().await?;
+        }
+        tokio::io::copy_bidirectional(&mut near, &mut TcpStream::connect(("127.0.0.1", target)).await?).await
+    });
+    let reached = bo.network.dial(address.parse().expect("an address")).await;
+    assert_eq!(reached.expect("the second try has its own port"), ada.network.local());
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silently_dead_connection_is_detected_and_replaced() {
     let ada = Setup::new().start().await;
