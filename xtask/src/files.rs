@@ -44,6 +44,21 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<(), String> {
     fs::set_permissions(to, permissions).map_err(cannot("write", to))
 }
 
+/// Calls `make` to write `result`, unless that was last made from the same inputs.
+pub(crate) fn make_once(
+    result: &Path,
+    inputs: &[u8],
+    make: impl FnOnce() -> Result<(), String>,
+) -> Result<(), String> {
+    let last_inputs = result.with_extension("inputs");
+    if holds(&last_inputs, inputs) && result.exists() {
+        return Ok(());
+    }
+    remove(&last_inputs)?;
+    make()?;
+    write(&last_inputs, inputs)
+}
+
 /// Removes a file or a folder, if it exists.
 pub(crate) fn remove(path: &Path) -> Result<(), String> {
     let Ok(found) = fs::symlink_metadata(path) else { return Ok(()) };
@@ -80,6 +95,26 @@ mod tests {
     use std::time::UNIX_EPOCH;
 
     use super::*;
+
+    #[test]
+    fn a_result_is_made_again_after_other_inputs_a_failure_or_its_loss() {
+        let folder = tempfile::tempdir().unwrap();
+        let result = folder.path().join("result");
+        let makes = |inputs: &str| {
+            let mut is_made = false;
+            let make = || {
+                is_made = true;
+                write(&result, inputs)
+            };
+            make_once(&result, inputs.as_bytes(), make).unwrap();
+            is_made
+        };
+        assert_eq!(["a", "a", "b", "a"].map(makes), [true, false, true, true]);
+        make_once(&result, b"c", || write(&result, "half").and(Err("planted".into()))).unwrap_err();
+        assert!(makes("a"));
+        remove(&result).unwrap();
+        assert!(makes("a"));
+    }
 
     #[test]
     fn a_mirror_follows_contents_and_ignores_times() {

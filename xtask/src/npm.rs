@@ -10,6 +10,8 @@ use crate::{files, folders, setup};
 pub(crate) const PACKAGE: &str = "wasm/npm";
 /// The parts of the entry module, in the order in which a page loads them.
 const PARTS: [&str; 3] = ["dist/rejoin_bg.wasm", "dist/soon_bg.wasm", "dist/rest_bg.wasm"];
+/// The script that acts like a page.
+const PAGES: &str = "scripts/first.mjs";
 
 /// Builds the package and packs it into `target/npm`.
 pub(crate) fn pack(top: &Path) -> Result<(), String> {
@@ -76,7 +78,10 @@ fn split(top: &Path, package: &Path) -> Result<(), String> {
     let [whole, soon, rest] = PARTS.map(|part| package.join(part));
     let [marked, places] = ["marked.wasm", "marked.places"].map(|name| folders::target().join(name));
     binder("mark").path(&whole).path(&marked).run(top)?;
-    Line::parse("node --expose-gc scripts/first.mjs").path(&marked).path(&places).run(package)?;
+    // The result varies a little between runs. Keeping it lets `wasm::shrink` keep its results too.
+    files::make_once(&places, &split_inputs(package, &marked)?, || {
+        Line::parse(&format!("node --expose-gc {PAGES}")).path(&marked).path(&places).run(package)
+    })?;
     binder("split")
         .path(&whole)
         .path(wasm::ENTRY.linked())
@@ -85,4 +90,12 @@ fn split(top: &Path, package: &Path) -> Result<(), String> {
         .path(soon)
         .path(rest)
         .run(top)
+}
+
+/// All that decides which functions a page calls: the module, and the scripts that use it.
+fn split_inputs(package: &Path, module: &Path) -> Result<Vec<u8>, String> {
+    let dist = package.join("dist");
+    let scripts = files::tree(&dist).into_iter().filter(|file| file.extension().is_some_and(|it| it == "js"));
+    let inputs = scripts.map(|script| dist.join(script)).chain([package.join(PAGES), module.to_owned()]);
+    Ok(inputs.map(|file| files::read(&file)).collect::<Result<Vec<_>, _>>()?.concat())
 }

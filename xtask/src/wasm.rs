@@ -78,14 +78,8 @@ pub(crate) fn shrink(package: &Path, module: &str) -> Result<(), String> {
     let (file, result) = (package.join(module), folders::target().join("wasm-opt").join(module));
     let tool = files::read(&package.join("node_modules/binaryen/package.json"))?;
     let inputs = [command.as_bytes(), &tool, &files::read(&file)?].concat();
-    let last_inputs = result.with_extension("inputs");
-    if files::holds(&last_inputs, &inputs) && result.exists() {
-        return files::copy(&result, &file);
-    }
-    files::remove(&last_inputs)?;
-    run(package, &command)?;
-    files::copy(&file, &result)?;
-    files::write(&last_inputs, inputs)
+    files::make_once(&result, &inputs, || run(package, &command).and_then(|()| files::copy(&file, &result)))?;
+    files::copy(&result, &file)
 }
 
 /// Flags that keep this machine's paths out of panic messages. The paths are private, and take space.
