@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::command::Line;
 use crate::node::Node;
-use crate::{files, folders, workspace};
+use crate::{files, folders, setup, workspace};
 
 /// Longer than a node takes to answer.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -69,6 +69,7 @@ fn promtool(tools: &Path) -> Result<PathBuf, String> {
     let help =
         |problem: String| format!("there is no promtool, and none can be had: {problem}; install Prometheus");
     fs::create_dir_all(tools).map_err(|error| help(error.to_string()))?;
+    let _lock = setup::lock_apt()?;
     let script = "apt-get download prometheus || { apt-get update && apt-get download prometheus; } \
                   && dpkg -x prometheus_*.deb prometheus && rm prometheus_*.deb";
     let line = Line::parse("sh -ec").arguments(&[script]);

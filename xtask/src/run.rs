@@ -45,12 +45,12 @@ fn in_child(xtask: &Path, step: &Step, seed: u64) -> Result<f64, String> {
     let line = Line::parse(&format!("nice -n {niceness} sh -c")).arguments(&[TIMED]);
     let line =
         line.path(&times).path(xtask).arguments(&["step", step.name]).setting(steps::SEED, seed.to_string());
-    let passed = if niceness > 0 {
+    let passed = if step.lane.is_live() {
+        line.start(&folders::source())?.success()
+    } else {
         let (passed, text) = line.capture(&folders::source())?;
         println!("\n--- output of {}\n{text}", step.name);
         passed
-    } else {
-        line.start(&folders::source())?.success()
     };
     if passed { Ok(cpu_seconds(&files::read_text(&times)?)) } else { Err("its output is above".into()) }
 }
@@ -83,7 +83,8 @@ fn all(steps: &[&Step], start: impl Fn(&Step) -> Result<f64, String> + Sync) -> 
     thread::scope(|scope| {
         let packing = scope.spawn(|| lane(Lane::Packing).for_each(run));
         scope.spawn(|| lane(Lane::Background).for_each(run));
-        lane(Lane::First).chain(lane(Lane::Foreground)).for_each(run);
+        lane(Lane::First).for_each(run);
+        scope.spawn(|| lane(Lane::Native).for_each(run));
         packing.join().expect("running a step does not panic");
         lane(Lane::Package).for_each(run);
     });
@@ -125,7 +126,9 @@ mod tests {
         let (result, started) = with_failure("");
         assert_eq!((result, started.len()), (Ok(()), steps::ALL.len()));
         let place = |name| started.iter().position(|started| *started == name);
-        assert!(place("test") < place("workspace") && place("npm") < place("node"));
+        for (earlier, later) in [("test", "workspace"), ("test", "node"), ("npm", "node")] {
+            assert!(place(earlier) < place(later), "{started:?}");
+        }
     }
 
     #[test]

@@ -2,10 +2,12 @@
 //!
 //! Without rustup, no part of the toolchain is installed. The first step that lacks one says so.
 
+use std::fs::File;
 use std::path::Path;
 use std::process::Command;
 
 use crate::command::{Line, run};
+use crate::{files, folders};
 
 /// (what `rustup WHAT list` calls the group, the wanted members)
 const WANTED: &[(&str, &[&str])] =
@@ -31,9 +33,17 @@ pub(crate) fn system_package(folder: &Path, probe: &str, package: &str) -> Resul
     if Line::parse(probe).capture(folder).is_ok_and(|(works, _)| works) {
         return Ok(());
     }
+    let _lock = lock_apt()?;
     run(folder, "apt-get update")
         .and_then(|()| run(folder, &format!("apt-get install -y --no-install-recommends {package}")))
         .map_err(|problem| format!("{problem}; the tests need {package}: install it, and run them again"))
+}
+
+/// Waits until no other step uses apt, which would fail instead of waiting.
+pub(crate) fn lock_apt() -> Result<File, String> {
+    files::create_folder(&folders::target())?;
+    let path = folders::target().join("apt.lock");
+    File::create(&path).and_then(|file| file.lock().map(|()| file)).map_err(files::cannot("lock", &path))
 }
 
 /// What rustup lists as installed for the toolchain of this folder, or `None` without rustup.

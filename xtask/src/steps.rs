@@ -12,13 +12,13 @@ pub(crate) const SEED: &str = "REJOIN_COMMIT_SEED";
 /// When a step runs. Steps of one lane run in the order of the table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lane {
-    /// Begins the foreground. If it fails, no further step starts.
+    /// The README's test command. If it fails, no further step starts.
     First,
-    /// Steps with real processes and timeouts. They often wait.
-    Foreground,
-    /// Builds the npm package beside the foreground. The foreground needs it later, so it has priority over the background.
+    /// Follows the first lane, and uses what that has built.
+    Native,
+    /// Builds the npm package beside the first lane. Other steps wait for it, so it has priority over the background.
     Packing,
-    /// Ends the foreground, once the npm package is built.
+    /// Tests the npm package, after the first lane and the packing. These steps often wait, so they run beside the native lane.
     Package,
     /// Steps that only compute. They use the CPU time that the others leave.
     Background,
@@ -28,10 +28,15 @@ impl Lane {
     /// The argument of `nice`. Higher is less urgent.
     pub(crate) fn niceness(self) -> u8 {
         match self {
-            Lane::First | Lane::Foreground | Lane::Package => 0,
+            Lane::First | Lane::Native | Lane::Package => 0,
             Lane::Packing => 10,
             Lane::Background => 19,
         }
+    }
+
+    /// Whether its output is shown as it comes. Such lanes never overlap. The output of the others follows each step.
+    pub(crate) fn is_live(self) -> bool {
+        matches!(self, Lane::First | Lane::Package)
     }
 }
 
@@ -44,14 +49,14 @@ pub(crate) struct Step {
 
 #[rustfmt::skip]
 pub(crate) const ALL: &[Step] = {
-    use Lane::{Background, First, Foreground, Package, Packing};
+    use Lane::{Background, First, Native, Package, Packing};
     &[
         Step { name: "test",      lane: First,      work: test,                   about: "the README's test command" },
-        Step { name: "workspace", lane: Foreground, work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
-        Step { name: "examples",  lane: Foreground, work: workspace::examples,    about: "today's examples and the released ones" },
-        Step { name: "observe",   lane: Foreground, work: observe::run,           about: "metrics and alerts, checked by promtool" },
-        Step { name: "gateway",   lane: Foreground, work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },
-        Step { name: "install",   lane: Foreground, work: install::run,           about: "the crates, the archive and the git address, used from outside" },
+        Step { name: "workspace", lane: Native,     work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
+        Step { name: "examples",  lane: Native,     work: workspace::examples,    about: "today's examples and the released ones" },
+        Step { name: "observe",   lane: Native,     work: observe::run,           about: "metrics and alerts, checked by promtool" },
+        Step { name: "gateway",   lane: Native,     work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },
+        Step { name: "install",   lane: Native,     work: install::run,           about: "the crates, the archive and the git address, used from outside" },
         Step { name: "npm",       lane: Packing,    work: npm::pack,              about: "builds and packs the npm package" },
         Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "lints, types, and its tests in Node" },
         Step { name: "browser",   lane: Package,    work: npm_tests::browser,     about: "its tests in Chromium" },
@@ -87,7 +92,7 @@ fn format(top: &Path) -> Result<(), String> {
         .try_for_each(|name| run(top, &format!("cargo fmt --manifest-path {name}/Cargo.toml --check")))
 }
 
-/// Runs cargo in a second target folder. Cargo locks its folder, and the foreground must not wait for the background.
+/// Runs cargo in a second target folder. Cargo locks its folder, and the other lanes must not wait for the background.
 fn check(top: &Path, line: &str) -> Result<(), String> {
     Line::parse(line).setting("CARGO_TARGET_DIR", crate::folders::target().join("check")).run(top)
 }
