@@ -361,7 +361,8 @@ async fn every_dial_to_a_known_peer_is_answered() {
 #[derive(Clone, Default)]
 struct Disk {
     fails: Arc<AtomicBool>,
-    dies: Arc<AtomicBool>,
+    /// A commit waits while this is locked.
+    dies: Arc<Mutex<bool>>,
     commits: Arc<AtomicU32>,
 }
 
@@ -371,7 +372,8 @@ impl Disk {
         let mut setup = Setup::new();
         setup.committer = Committer::Scripted(Arc::new(move |_: &Commit| {
             disk.commits.fetch_add(1, Ordering::SeqCst);
-            assert!(!disk.dies.load(Ordering::SeqCst), "as the test wants it");
+            let dies = *disk.dies.lock().expect("not poisoned");
+            assert!(!dies, "as the test wants it");
             match disk.fails.load(Ordering::SeqCst) {
                 true => Err(full()),
                 false => Ok(()),
@@ -463,8 +465,12 @@ async fn a_lost_change_is_not_taken_for_the_next_one() {
 async fn callers_get_errors_when_the_loop_panics() {
     let disk = Disk::default();
     let node = disk.node().await;
-    disk.dies.store(true, Ordering::SeqCst);
-    let (kept, dot) = (add_to_keep(&node), node.add(1));
+    // The lock keeps the loop alive until both changes are made.
+    let (kept, dot) = {
+        let mut dies = disk.dies.lock().expect("not poisoned");
+        *dies = true;
+        (add_to_keep(&node), node.add(1))
+    };
     let saved = node.replica.all_saved(Some(dot));
     timeout(PATIENCE, kept.saved()).await.expect("an answer").expect_err("it is not on disk");
     timeout(PATIENCE, saved).await.expect("an answer").expect_err("it is not on disk");
