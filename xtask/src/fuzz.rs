@@ -11,13 +11,17 @@ pub(crate) const SECONDS: u32 = 60;
 const BUILD: &str = "cargo +nightly fuzz build --sanitizer none";
 const RUN: &str = "cargo +nightly fuzz run --sanitizer none";
 const SEEDS: &str = "cargo run --quiet -p rejoin-fuzz -- seeds fuzz/corpus";
-/// How libFuzzer's output names the number of runs and the file of a failing input.
+/// How libFuzzer's output names the end of loading the corpus, the number of runs, and the file of a failing input.
+const LOADED: &str = "\tINITED";
 const EXECUTIONS: &str = "stat::number_of_executed_units:";
 const KEPT: &str = "Test unit written to ";
 
 /// What a run of one target did.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Fuzzed {
+    /// The inputs of the corpus, which earlier runs have tried.
+    known: u64,
+    /// The new inputs.
     pub(crate) executions: u64,
     /// The file with the failing input.
     pub(crate) broke: Option<String>,
@@ -35,7 +39,7 @@ pub(crate) fn run(top: &Path, only: Option<&str>, seconds: u32) -> Result<(), St
     for target in targets {
         println!("==> {target}, {seconds} s");
         let fuzzed = one(top, &target, seconds)?;
-        println!("<== {target}: {} executions", fuzzed.executions);
+        println!("<== {target}: {} new inputs", fuzzed.executions);
         if let Some(file) = fuzzed.broke {
             println!("    breaks on {file}. To repeat it:\n    {}", repeat(&target, &file));
             broken.push(target);
@@ -75,8 +79,18 @@ pub(crate) fn build(top: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs one built target until its time is over or it fails.
+/// Runs one built target until its time is over or it fails. libFuzzer spends the same time on loading the corpus, which
+/// grows. So a run that tried fewer new inputs than known ones is followed by a longer one.
 pub(crate) fn one(top: &Path, target: &str, seconds: u32) -> Result<Fuzzed, String> {
+    let fuzzed = once(top, target, seconds)?;
+    if fuzzed.broke.is_some() || fuzzed.executions >= fuzzed.known {
+        return Ok(fuzzed);
+    }
+    let longer = one(top, target, 2 * seconds)?;
+    Ok(Fuzzed { executions: fuzzed.executions + longer.executions, ..longer })
+}
+
+fn once(top: &Path, target: &str, seconds: u32) -> Result<Fuzzed, String> {
     let limits = [
         target.to_owned(),
         "--".to_owned(),
@@ -95,13 +109,15 @@ pub(crate) fn one(top: &Path, target: &str, seconds: u32) -> Result<Fuzzed, Stri
 /// Reads what libFuzzer printed; `None` when it did not run.
 fn read(text: &str, went_well: bool) -> Option<Fuzzed> {
     let after = |mark: &str| text.lines().find_map(|line| line.split_once(mark)).map(|(_, rest)| rest.trim());
-    let executions = after(EXECUTIONS).and_then(|number| number.parse().ok());
+    let known = text.lines().find_map(|line| line.split_once(LOADED)?.0.strip_prefix('#')?.parse().ok());
+    let all = after(EXECUTIONS).and_then(|number| number.parse::<u64>().ok());
     let broke = after(KEPT).map(str::to_owned);
-    match (executions, went_well || broke.is_some()) {
-        (Some(executions), true) => Some(Fuzzed { executions, broke }),
-        // After a crash, libFuzzer prints no statistics.
-        (None, true) if broke.is_some() => Some(Fuzzed { executions: 0, broke }),
-        _ => None,
+    match known.zip(all) {
+        Some((known, all)) if went_well || broke.is_some() => {
+            Some(Fuzzed { known, executions: all - known, broke })
+        }
+        // After a crash, libFuzzer may print no statistics.
+        _ => broke.is_some().then_some(Fuzzed { known: 0, executions: 0, broke }),
     }
 }
 
@@ -111,10 +127,10 @@ mod tests {
 
     #[test]
     fn what_a_fuzzer_prints_is_read() {
-        let stats = "#7\tDONE\nstat::number_of_executed_units: 1234\nstat::average_exec_per_sec: 3\n";
-        assert_eq!(read(stats, true), Some(Fuzzed { executions: 1234, broke: None }));
+        let stats = "#34\tINITED cov: 9\n#1234\tDONE\nstat::number_of_executed_units: 1234\nstat::average_exec_per_sec: 3\n";
+        assert_eq!(read(stats, true), Some(Fuzzed { known: 34, executions: 1200, broke: None }));
         let broken = format!("artifact_prefix='x/'; Test unit written to x/crash-1\n{stats}");
-        let expected = Fuzzed { executions: 1234, broke: Some("x/crash-1".to_owned()) };
+        let expected = Fuzzed { known: 34, executions: 1200, broke: Some("x/crash-1".to_owned()) };
         assert_eq!(read(&broken, false), Some(expected));
         assert_eq!(read("error: no such command", false), None);
         assert_eq!(read(stats, false), None, "it ended badly and kept nothing");

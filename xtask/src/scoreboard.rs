@@ -28,7 +28,7 @@ impl Row {
             Self::SimulatedHours => "simulated hours",
             Self::Images => "disk images after a power cut",
             Self::Flips => "stores with a flipped bit",
-            Self::Executions => "fuzz executions",
+            Self::Executions => "new fuzz inputs",
         }
     }
 
@@ -141,7 +141,7 @@ mod tests {
             "2026-01-02, commit abc, 1.50 hours.",
             "| simulated schedules | 3 000 | 0 | below 1.0e-3 |",
             "| disk images after a power cut | 100 | 1 | below 4.8e-2 |",
-            "| fuzz executions | 0 | 0 |  |",
+            "| new fuzz inputs | 0 | 0 |  |",
             "- disk images after a power cut: it is wrong",
         ] {
             assert!(text.lines().any(|there| there == line), "{line} is not in\n{text}");

@@ -4,6 +4,8 @@
 //! are frames. A peer without a member's key must be rejected and must change nothing, even if it replays frames from other
 //! streams.
 
+use std::sync::LazyLock;
+
 use rejoin::core::engine::{Role as Side, Written};
 use rejoin::core::identity::{Ed25519, Genesis, Identity as _};
 use rejoin::core::members::gate::{Gate, Here, Step, news};
@@ -76,7 +78,9 @@ pub fn gates(data: &[u8]) {
     let mut draw = Draw::new(data);
     let first = draw.byte();
     let side = if first.is_multiple_of(2) { Side::Responder } else { Side::Initiator };
-    let mut members = members();
+    // Finding the id of a closed space takes longer than most inputs.
+    static MEMBERS: LazyLock<Members> = LazyLock::new(members);
+    let mut members = MEMBERS.clone();
     let before = members.encode();
     let fresh = |members: &mut Members| {
         let ends: [&[u8]; 2] = [b"ada's end", b"a stranger's end"];
