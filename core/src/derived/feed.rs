@@ -217,8 +217,25 @@ impl Feed {
             (self.start, self.first) = (tag, self.first + 1);
             self.bytes = self.bytes.saturating_sub(size_of_record(&value));
         }
+        // Damaged bounds may count records or bytes that never existed. Dropping those would take commits without end.
+        if self.oldest < self.first {
+            self.oldest = self.first.min(next_record(overlay, self.oldest)?.unwrap_or(self.first));
+        }
+        if self.first == self.next {
+            self.bytes = 0;
+        }
         Ok(())
     }
+}
+
+/// The position of the first stored record from `position` on.
+fn next_record<S: Store>(overlay: &Overlay<S>, position: u64) -> Result<Option<u64>, StoreError> {
+    let mut found = None;
+    overlay.scan(Table::Feed, &position.to_be_bytes(), &mut |key, _| {
+        found = key.try_into().ok().map(u64::from_be_bytes);
+        Ok(found.is_none())
+    })?;
+    Ok(found)
 }
 
 /// Decodes the record that follows a tag. `None` if its own tag does not match.

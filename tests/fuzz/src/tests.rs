@@ -94,6 +94,11 @@ fn past_findings_stay_fixed() {
     crate::stores(b"s%aegW\x00eW\x00");
     // An invalid entry among the tree nodes. It was only reported once the tree was up to date.
     crate::stores(&[0x47, 0x80, 7, 1, 0, 8, 1, 0, 7, 0x65]);
+    // The bounds of the feed count records that never existed. The engine committed without end.
+    crate::stores(&[
+        7, 3, 45, 23, 239, 253, 240, 255, 255, 0, 49, 255, 0, 5, 5, 250, 110, 144, 119, 144, 250, 250, 255,
+        254, 45, 209, 45, 7, 233, 7, 1, 139, 255, 255, 255, 255, 255, 255, 255, 0, 5, 110, 40,
+    ]);
 }
 
 /// The wrappers need a nightly compiler, so this test only checks their text.

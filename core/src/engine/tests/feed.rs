@@ -5,7 +5,9 @@ use alloc::vec::Vec;
 use core::ops::ControlFlow;
 
 use super::*;
+use crate::codec;
 use crate::feed::{Cursor, Record, Retention};
+use crate::state::meta::meta_key;
 
 const ALL: Retention = Retention { bytes: u64::MAX, millis: u64::MAX };
 
@@ -262,6 +264,40 @@ fn a_feed_record_with_a_flipped_bit_is_rejected() {
         );
         assert_eq!(read(&damaged, &first), None, "bit {bit}");
         assert!(damaged.check().unwrap_err().contains("feed"));
+    }
+}
+
+/// Found by fuzzing. The engine committed without end, to drop records that never existed.
+#[test]
+fn a_feed_with_damaged_bounds_is_dropped_in_few_commits() {
+    const NEXT: usize = 4;
+    const BYTES: usize = 5;
+    for number in [NEXT, BYTES] {
+        let mut pair = pair(Retention { bytes: 1 << 20, millis: 1 << 20 });
+        write(&mut pair.engines[0], 1, "a");
+        pair.save();
+        let mut store = pair.engines[0].store_mut().clone();
+        let bounds = store.get(store::Table::Meta, meta_key::FEED).unwrap().unwrap();
+        let mut bounds: ([u64; 6], [u8; 16]) = codec::decode(&bounds).unwrap();
+        bounds.0[number] = 1 << 50;
+        let change = (store::Table::Meta, meta_key::FEED.to_vec(), Some(codec::encode(&bounds)));
+        store.apply(&Commit::new(0, alloc::vec![change])).unwrap();
+
+        let mut damaged = engine(1, 1, 0, store);
+        // The record is then too old.
+        let (now, mut commits) = (Now { wall_ms: NOW.wall_ms + (1 << 21), ..NOW }, 0);
+        damaged.handle(now, Input::Tick);
+        damaged.keep_feed(Some(Retention { bytes: 1 << 20, millis: 1 }));
+        while let Some(output) = damaged.poll_output() {
+            if let Output::Persist(commit) = output {
+                commits += 1;
+                assert!(commits < 5, "number {number} of the bounds");
+                let result = damaged.store_mut().apply(&commit);
+                damaged.handle(now, Input::Persisted { commit: commit.id, result });
+            }
+        }
+        assert_eq!(damaged.check(), Ok(()));
+        assert_eq!(damaged.store_mut().get(store::Table::Feed, &1_u64.to_be_bytes()), Ok(None));
     }
 }
 
