@@ -79,8 +79,8 @@ pub(crate) fn build(top: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs one built target until its time is over or it fails. libFuzzer spends the same time on loading the corpus, which
-/// grows. So a run that tried fewer new inputs than known ones is followed by a longer one.
+/// Runs one built target until its time is over or it fails. That time includes loading the corpus, which grows.
+/// So a run that tried fewer new inputs than known ones is followed by a longer one.
 pub(crate) fn one(top: &Path, target: &str, seconds: u32) -> Result<Fuzzed, String> {
     let fuzzed = once(top, target, seconds)?;
     if fuzzed.broke.is_some() || fuzzed.executions >= fuzzed.known {

@@ -84,7 +84,7 @@ fn all(steps: &[&Step], start: impl Fn(&Step) -> Result<f64, String> + Sync) -> 
         let packing = scope.spawn(|| lane(Lane::Packing).for_each(run));
         scope.spawn(|| lane(Lane::Background).for_each(run));
         lane(Lane::First).for_each(run);
-        scope.spawn(|| lane(Lane::Native).for_each(run));
+        scope.spawn(|| lane(Lane::Rust).for_each(run));
         packing.join().expect("running a step does not panic");
         lane(Lane::Package).for_each(run);
     });

@@ -15,10 +15,10 @@ pub(crate) enum Lane {
     /// The README's test command. If it fails, no further step starts.
     First,
     /// Follows the first lane, and uses what that has built.
-    Native,
+    Rust,
     /// Builds the npm package beside the first lane. Other steps wait for it, so it has priority over the background.
     Packing,
-    /// Tests the npm package, after the first lane and the packing. These steps often wait, so they run beside the native lane.
+    /// Tests the npm package, after the first lane and the packing. These steps often wait, so they run beside the Rust lane.
     Package,
     /// Steps that only compute. They use the CPU time that the others leave.
     Background,
@@ -28,7 +28,7 @@ impl Lane {
     /// The argument of `nice`. Higher is less urgent.
     pub(crate) fn niceness(self) -> u8 {
         match self {
-            Lane::First | Lane::Native | Lane::Package => 0,
+            Lane::First | Lane::Rust | Lane::Package => 0,
             Lane::Packing => 10,
             Lane::Background => 19,
         }
@@ -49,14 +49,14 @@ pub(crate) struct Step {
 
 #[rustfmt::skip]
 pub(crate) const ALL: &[Step] = {
-    use Lane::{Background, First, Native, Package, Packing};
+    use Lane::{Background, First, Package, Packing, Rust};
     &[
         Step { name: "test",      lane: First,      work: test,                   about: "the README's test command" },
-        Step { name: "workspace", lane: Native,     work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
-        Step { name: "examples",  lane: Native,     work: workspace::examples,    about: "today's examples and the released ones" },
-        Step { name: "observe",   lane: Native,     work: observe::run,           about: "metrics and alerts, checked by promtool" },
-        Step { name: "gateway",   lane: Native,     work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },
-        Step { name: "install",   lane: Native,     work: install::run,           about: "the crates, the archive and the git address, used from outside" },
+        Step { name: "workspace", lane: Rust,       work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
+        Step { name: "examples",  lane: Rust,       work: workspace::examples,    about: "today's examples and the released ones" },
+        Step { name: "observe",   lane: Rust,       work: observe::run,           about: "metrics and alerts, checked by promtool" },
+        Step { name: "gateway",   lane: Rust,       work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },
+        Step { name: "install",   lane: Rust,       work: install::run,           about: "the crates, the archive and the git address, used from outside" },
         Step { name: "npm",       lane: Packing,    work: npm::pack,              about: "builds and packs the npm package" },
         Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "lints, types, and its tests in Node" },
         Step { name: "browser",   lane: Package,    work: npm_tests::browser,     about: "its tests in Chromium" },
