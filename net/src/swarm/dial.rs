@@ -4,15 +4,22 @@ use std::error::Error;
 use std::iter::successors;
 
 use libp2p::core::transport::PortUse;
+use libp2p::multiaddr::Protocol;
 use libp2p::swarm::DialError;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::{Multiaddr, PeerId, noise};
 
 use crate::network::Answer;
 
-/// Dials start from the listening port, so that peers see the address for hole punching. Windows sockets may refuse to bind
-/// that port again, as they do in Wine.
-pub(super) const FIRST_PORT: PortUse = if cfg!(windows) { PortUse::New } else { PortUse::Reuse };
+/// Dials start from the listening port, so that peers see the address for hole punching. There are two exceptions.
+///
+/// Windows sockets may refuse to bind that port again, as they do in Wine. And a WebSocket port is public, so it needs no
+/// hole punching, while the error of a [crossed](Awaited::may_have_crossed) dial to it looks like any other.
+pub(super) fn first_port(address: &Multiaddr) -> PortUse {
+    let is_websocket = || address.iter().any(|part| matches!(part, Protocol::Ws(_) | Protocol::Wss(_)));
+    let is_new = cfg!(windows) || (!cfg!(target_family = "wasm") && is_websocket());
+    if is_new { PortUse::New } else { PortUse::Reuse }
+}
 
 /// A dial for which a caller waits. It may have stopped waiting.
 pub(super) struct Awaited {

@@ -19,7 +19,7 @@ use tracing::debug;
 use super::behaviour::{Behaviour, BehaviourEvent, limits};
 use super::circuits::Circuits;
 use super::connections::{Connections, remote_address};
-use super::dial::{self, Awaited, FIRST_PORT, in_words};
+use super::dial::{self, Awaited, first_port, in_words};
 use super::dialer::Dialer;
 use super::door::Door;
 use super::listeners::Listeners;
@@ -174,7 +174,9 @@ impl Task {
         let gossip = &mut self.swarm.behaviour_mut().gossip;
         match command {
             Command::Listen { address, answer } => self.listeners.listen(&mut self.swarm, address, answer),
-            Command::Dial { address, answer } => self.dial(Awaited { address, port: FIRST_PORT, answer }),
+            Command::Dial { address, answer } => {
+                self.dial(Awaited { port: first_port(&address), address, answer })
+            }
             Command::Keep { address } => {
                 self.dialer.keep(address);
                 self.show_kept();
@@ -241,7 +243,7 @@ impl Task {
 
     fn dial_due(&mut self) {
         for address in self.dialer.take_due(|peer| self.connections.has(peer)) {
-            let options = dial::options(&address, FIRST_PORT);
+            let options = dial::options(&address, first_port(&address));
             let connection = options.connection_id();
             match self.swarm.dial(options) {
                 Ok(()) => self.dialer.on_dialling(&address, connection),

@@ -30,7 +30,7 @@ struct Forwarder {
 }
 
 fn port(address: &Multiaddr) -> u16 {
-    address.to_string().rsplit('/').next().and_then(|port| port.parse().ok()).expect("a port")
+    address.to_string().rsplit('/').find_map(|part| part.parse().ok()).expect("a port")
 }
 
 impl Forwarder {
@@ -107,9 +107,25 @@ async fn a_dial_may_take_longer_than_five_seconds() {
 /// handshake, and both dials failed with "input error". To its dialler, such a connection looks like an echo.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dial_that_crosses_the_dial_of_its_peer_succeeds() {
-    let (ada, bo) = (Setup::new().start().await, Setup::new().start().await);
+    cross_dials("").await;
+}
+
+/// The same over WebSocket: each end got a request where it expected a response.
+#[tokio::test(flavor = "multi_thread")]
+async fn crossing_websocket_dials_succeed() {
+    cross_dials("/ws").await;
+}
+
+async fn cross_dials(protocol: &str) {
+    let at = |port: u16| format!("/ip4/127.0.0.1/tcp/{port}{protocol}").parse().expect("an address");
+    let start = || {
+        let mut setup = Setup::new();
+        setup.settings.listen = vec![at(0)];
+        setup.start()
+    };
+    let (ada, bo) = (start().await, start().await);
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    let address = format!("/ip4/127.0.0.1/tcp/{}", listener.local_addr().expect("bound").port());
+    let address = at(listener.local_addr().expect("bound").port());
     let (target, listening) = (port(&ada.address()), port(&bo.address()));
     tokio::spawn(async move {
         let (mut near, mut from) = listener.accept().await?;
@@ -120,8 +136,8 @@ async fn a_dial_that_crosses_the_dial_of_its_peer_succeeds() {
         }
         tokio::io::copy_bidirectional(&mut near, &mut TcpStream::connect(("127.0.0.1", target)).await?).await
     });
-    let reached = bo.network.dial(address.parse().expect("an address")).await;
-    assert_eq!(reached.expect("the second try has its own port"), ada.network.local());
+    let reached = bo.network.dial(address).await;
+    assert_eq!(reached.expect("a dial from its own port cannot cross"), ada.network.local());
 }
 
 #[tokio::test(flavor = "multi_thread")]
