@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rejoin_core::SpaceId;
-use rejoin_core::engine::Push;
+use rejoin_core::engine::{Config, Push};
 use rejoin_core::id::Nonce;
 use rejoin_net::Multiaddr;
 use rejoin_net::keys::Keys;
@@ -22,25 +22,16 @@ use super::{Inner, Node};
 use crate::Result;
 use crate::place::{Directory, HostStorage, Kept, Shelf};
 
+/// How soon two nodes compare roots after a change. It is short so that the status shows "in sync" quickly.
+const ANTI_ENTROPY: Duration = Duration::from_secs(2);
+
 /// The settings for opening a node. The defaults suit an app on a laptop.
 #[derive(Clone, Debug)]
 pub struct Builder {
     #[cfg(not(target_family = "wasm"))]
-    pub(super) path: Option<PathBuf>,
+    pub(super) disk: DiskSettings,
     pub(super) keys: Option<Keys>,
     pub(super) called: String,
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) passphrase: Option<Passphrase>,
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) accept_key: bool,
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) on_demand: bool,
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) through: Option<bool>,
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) awake: Option<usize>,
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) sleep_after: Duration,
     pub(super) carried: Option<Network>,
     pub(super) shelf: Option<HostStorage>,
     pub(super) offline: bool,
@@ -60,13 +51,54 @@ pub struct Builder {
     pub(super) quarantine: Option<bool>,
 }
 
+/// The settings that need a data directory, or whose default depends on one.
+#[cfg(not(target_family = "wasm"))]
+#[derive(Clone, Debug, Default)]
+pub(super) struct DiskSettings {
+    pub(super) path: Option<PathBuf>,
+    pub(super) passphrase: Option<Passphrase>,
+    pub(super) accept_key: bool,
+    pub(super) on_demand: bool,
+    pub(super) through: Option<bool>,
+    pub(super) awake: Option<usize>,
+    pub(super) sleep_after: Duration,
+}
+
 impl Builder {
+    /// The defaults of a node that stores nothing and does not listen.
+    pub(super) fn in_memory() -> Self {
+        let defaults = Config::new(SpaceId([0; 32]));
+        Self {
+            #[cfg(not(target_family = "wasm"))]
+            disk: DiskSettings { sleep_after: Duration::from_secs(60), ..DiskSettings::default() },
+            keys: None,
+            called: String::new(),
+            carried: None,
+            shelf: None,
+            offline: false,
+            known_peers: true,
+            dormant: false,
+            network: Settings::quiet(),
+            log_bytes: defaults.log_bytes,
+            chunk_bytes: defaults.chunk_bytes,
+            #[cfg(feature = "document")]
+            document_memory: crate::cache::BYTES,
+            push: defaults.push,
+            anti_entropy: ANTI_ENTROPY,
+            sweep_after: Duration::from_millis(defaults.sweep_after_ms),
+            hub: defaults.hub,
+            hold_removals: defaults.hold_removals,
+            counts: false,
+            quarantine: None,
+        }
+    }
+
     /// Opens a data directory whose device key is lost: takes the key file as it is, or creates one.
     /// The old key's rights in closed spaces do not carry over.
     #[cfg(not(target_family = "wasm"))]
     #[must_use]
     pub const fn accept_key(mut self, accepts: bool) -> Self {
-        self.accept_key = accepts;
+        self.disk.accept_key = accepts;
         self
     }
 
@@ -75,7 +107,7 @@ impl Builder {
     #[cfg(not(target_family = "wasm"))]
     #[must_use]
     pub const fn on_demand(mut self, on_demand: bool) -> Self {
-        self.on_demand = on_demand;
+        self.disk.on_demand = on_demand;
         self
     }
 
@@ -89,7 +121,7 @@ impl Builder {
     #[cfg(not(target_family = "wasm"))]
     #[must_use]
     pub const fn awake(mut self, spaces: usize) -> Self {
-        self.awake = Some(spaces);
+        self.disk.awake = Some(spaces);
         self
     }
 
@@ -97,7 +129,7 @@ impl Builder {
     #[cfg(not(target_family = "wasm"))]
     #[must_use]
     pub const fn sleep_after(mut self, time: Duration) -> Self {
-        self.sleep_after = time;
+        self.disk.sleep_after = time;
         self
     }
 
@@ -112,7 +144,7 @@ impl Builder {
     #[cfg(not(target_family = "wasm"))]
     #[must_use]
     pub fn passphrase(mut self, passphrase: impl Into<String>) -> Self {
-        self.passphrase = Some(Passphrase::new(passphrase));
+        self.disk.passphrase = Some(Passphrase::new(passphrase));
         self
     }
 
@@ -194,7 +226,7 @@ impl Builder {
         self
     }
 
-    /// Sets the size of the log of recent changes; see [`Config::log_bytes`](rejoin_core::engine::Config::log_bytes).
+    /// Sets the size of the log of recent changes; see [`Config::log_bytes`].
     #[must_use]
     pub fn log_bytes(mut self, bytes: u64) -> Self {
         self.log_bytes = bytes;
@@ -211,22 +243,21 @@ impl Builder {
         self
     }
 
-    /// Sets the size of a sync frame; see [`Config::chunk_bytes`](rejoin_core::engine::Config::chunk_bytes).
+    /// Sets the size of a sync frame; see [`Config::chunk_bytes`].
     #[must_use]
     pub fn chunk_bytes(mut self, bytes: usize) -> Self {
         self.chunk_bytes = bytes;
         self
     }
 
-    /// Sets how new changes are pushed to connected peers; see [`Config::push`](rejoin_core::engine::Config::push).
+    /// Sets how new changes are pushed to connected peers; see [`Config::push`].
     #[must_use]
     pub fn push(mut self, push: Push) -> Self {
         self.push = push;
         self
     }
 
-    /// Sets how often changing nodes compare roots; see
-    /// [`Config::anti_entropy_ms`](rejoin_core::engine::Config::anti_entropy_ms).
+    /// Sets how often changing nodes compare roots; see [`Config::anti_entropy_ms`].
     #[must_use]
     pub fn anti_entropy(mut self, every: Duration) -> Self {
         self.anti_entropy = every;
@@ -325,7 +356,7 @@ impl Builder {
     /// Opens the node.
     pub async fn open(self) -> Result<Node> {
         #[cfg(not(target_family = "wasm"))]
-        let directory = match &self.path {
+        let directory = match &self.disk.path {
             Some(path) => Some(Directory::open(path).await?),
             None => None,
         };
@@ -333,7 +364,7 @@ impl Builder {
         let directory = None;
         let keys = match (&directory, &self.keys) {
             #[cfg(not(target_family = "wasm"))]
-            (Some(directory), _) => directory.keys(self.passphrase.as_ref(), self.accept_key)?,
+            (Some(directory), _) => directory.keys(self.disk.passphrase.as_ref(), self.disk.accept_key)?,
             (_, Some(keys)) => keys.clone(),
             (_, None) => Keys::random()?,
         };

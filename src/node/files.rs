@@ -25,14 +25,14 @@ pub(super) fn survey(
 ) -> Result<(Stores, Vec<SpaceId>)> {
     let mut catalog = Catalog::new(Hints::at(own));
     let Some(directory) = directory else { return Ok((Stores::new(catalog, None), Vec::new())) };
-    let (mut files, sleeps) = (directory.spaces()?, settings.awake.is_some());
-    let is_indexed = sleeps || settings.on_demand && directory.index().exists();
-    if !is_indexed && !settings.on_demand {
+    let (mut files, sleeps) = (directory.spaces()?, settings.disk.awake.is_some());
+    let is_indexed = sleeps || settings.disk.on_demand && directory.index().exists();
+    if !is_indexed && !settings.disk.on_demand {
         // Opening every store outdates all of it.
         let _ = std::fs::remove_file(directory.index());
     }
     let (index, mut records) = is_indexed.then(|| Index::read(directory.index())).unzip();
-    if is_indexed || settings.on_demand && files.len() > 1 {
+    if is_indexed || settings.disk.on_demand && files.len() > 1 {
         files.retain(|id| {
             let record = records.as_mut().and_then(|records| records.remove(id));
             let record = record.filter(|record| Stamp::of(&directory.file(id)) == Some(record.stamp));

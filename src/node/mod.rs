@@ -51,7 +51,7 @@ use rejoin_net::host::timeout;
 #[cfg(not(target_family = "wasm"))]
 use rejoin_net::keys::Passphrase;
 use rejoin_net::keys::{Keys, random};
-use rejoin_net::network::{Network, Settings};
+use rejoin_net::network::Network;
 use rejoin_net::replica::{Allowance, Options, Replica, SyncReport, disk_of};
 use rejoin_net::{Multiaddr, PeerId};
 
@@ -74,8 +74,6 @@ pub use salvage::{Salvage, Salvaged};
 const SYNC_TIME: Duration = Duration::from_secs(60);
 /// After this time without progress, a requested sync checks whether a quota is the cause.
 const STALL: Duration = Duration::from_secs(3);
-/// How soon two nodes compare roots after a change. It is short so that the status shows "in sync" quickly.
-const ANTI_ENTROPY: Duration = Duration::from_secs(2);
 
 struct Inner {
     settings: Builder,
@@ -135,49 +133,15 @@ impl Node {
     #[cfg(not(target_family = "wasm"))]
     pub fn builder(path: impl AsRef<Path>) -> Builder {
         let every = ["/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1"];
-        let listen = every.iter().map(|address| address.parse().expect("an address")).collect();
-        let network = Settings { listen, mdns: true, ..Settings::quiet() };
-        Builder { path: Some(path.as_ref().to_owned()), network, ..Self::memory_builder() }
+        let listen = every.iter().map(|address| address.parse().expect("an address"));
+        let mut builder = Builder::in_memory().listen(listen).mdns(true);
+        builder.disk.path = Some(path.as_ref().to_owned());
+        builder
     }
 
     /// Returns a builder for a node in memory.
     pub fn memory_builder() -> Builder {
-        let defaults = Config::new(SpaceId([0; 32]));
-        Builder {
-            #[cfg(not(target_family = "wasm"))]
-            path: None,
-            keys: None,
-            called: String::new(),
-            #[cfg(not(target_family = "wasm"))]
-            passphrase: None,
-            #[cfg(not(target_family = "wasm"))]
-            accept_key: false,
-            #[cfg(not(target_family = "wasm"))]
-            on_demand: false,
-            #[cfg(not(target_family = "wasm"))]
-            through: None,
-            #[cfg(not(target_family = "wasm"))]
-            awake: None,
-            #[cfg(not(target_family = "wasm"))]
-            sleep_after: Duration::from_secs(60),
-            carried: None,
-            shelf: None,
-            offline: false,
-            known_peers: true,
-            dormant: false,
-            network: Settings::quiet(),
-            log_bytes: defaults.log_bytes,
-            chunk_bytes: defaults.chunk_bytes,
-            #[cfg(feature = "document")]
-            document_memory: crate::cache::BYTES,
-            push: defaults.push,
-            anti_entropy: ANTI_ENTROPY,
-            sweep_after: Duration::from_millis(defaults.sweep_after_ms),
-            hub: defaults.hub,
-            hold_removals: defaults.hold_removals,
-            counts: false,
-            quarantine: None,
-        }
+        Builder::in_memory()
     }
 
     /// Returns this node's id on the network.
@@ -188,7 +152,7 @@ impl Node {
     /// Returns the data directory, or `None` for a node in memory.
     #[cfg(not(target_family = "wasm"))]
     pub fn directory(&self) -> Option<&Path> {
-        self.0.settings.path.as_deref()
+        self.0.settings.disk.path.as_deref()
     }
 
     /// Returns the addresses that this node listens on.

@@ -20,7 +20,7 @@ impl Builder {
     /// The default is `true` for a node with a data directory, unless it [announces](Self::announce) an address.
     #[must_use]
     pub fn through(mut self, through: bool) -> Self {
-        self.through = Some(through);
+        self.disk.through = Some(through);
         self
     }
 
@@ -34,7 +34,7 @@ impl Builder {
     }
 
     pub(super) fn uses_public_relays(&self) -> bool {
-        self.through.unwrap_or(self.path.is_some() && self.network.announce.is_empty())
+        self.disk.through.unwrap_or(self.disk.path.is_some() && self.network.announce.is_empty())
     }
 }
 

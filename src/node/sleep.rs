@@ -23,7 +23,7 @@ const BURST: usize = 128;
 impl Node {
     /// Returns whether this node closes unused spaces: see [`Builder::awake`](crate::Builder::awake).
     pub fn sleeps(&self) -> bool {
-        self.0.settings.awake.is_some() && self.0.directory.is_some()
+        self.0.settings.disk.awake.is_some() && self.0.directory.is_some()
     }
 
     /// Returns whether spaces slept when this data directory was last served. It may then have too many to open them all.
@@ -53,14 +53,14 @@ impl Node {
     }
 
     fn check_every(&self) -> Duration {
-        (self.0.settings.sleep_after / 4).clamp(CHECK_EVERY[0], CHECK_EVERY[1])
+        (self.0.settings.disk.sleep_after / 4).clamp(CHECK_EVERY[0], CHECK_EVERY[1])
     }
 
     /// The limit of unused spaces, and the burst beyond it. Together they take at most half of the open files.
     fn limits(&self) -> (usize, usize) {
         let files = open_files().map_or(u64::MAX, |files| files.saturating_sub(SPARE_FILES) / 4);
         let most = usize::try_from(files).unwrap_or(usize::MAX);
-        (self.0.settings.awake.unwrap_or(0).min(most), BURST.min(most))
+        (self.0.settings.disk.awake.unwrap_or(0).min(most), BURST.min(most))
     }
 
     fn tend(&self) {
@@ -71,7 +71,7 @@ impl Node {
         unused.sort_unstable();
         let excess = unused.len().saturating_sub(self.limits().0);
         for (rank, (last, id)) in unused.into_iter().enumerate() {
-            let patience = if rank < excess { self.check_every() } else { self.0.settings.sleep_after };
+            let patience = if rank < excess { self.check_every() } else { self.0.settings.disk.sleep_after };
             if last.elapsed() >= patience {
                 self.put_to_sleep(&id, last);
             }
