@@ -79,14 +79,19 @@ pub(crate) fn build(top: &Path) -> Result<(), String> {
     Ok(())
 }
 
-/// Runs one built target until its time is over or it fails. That time includes loading the corpus, which grows.
-/// So a run that tried fewer new inputs than known ones is followed by a longer one.
+/// Runs one built target until its time is over or it fails.
 pub(crate) fn one(top: &Path, target: &str, seconds: u32) -> Result<Fuzzed, String> {
-    let fuzzed = once(top, target, seconds)?;
+    long_enough(seconds, &|seconds| once(top, target, seconds))
+}
+
+/// The time of a run includes loading the corpus, which grows. So a run that tried fewer new inputs than known ones is
+/// followed by a longer one.
+fn long_enough(seconds: u32, run: &impl Fn(u32) -> Result<Fuzzed, String>) -> Result<Fuzzed, String> {
+    let fuzzed = run(seconds)?;
     if fuzzed.broke.is_some() || fuzzed.executions >= fuzzed.known {
         return Ok(fuzzed);
     }
-    let longer = one(top, target, 2 * seconds)?;
+    let longer = long_enough(2 * seconds, run)?;
     Ok(Fuzzed { executions: fuzzed.executions + longer.executions, ..longer })
 }
 
@@ -124,6 +129,21 @@ fn read(text: &str, went_well: bool) -> Option<Fuzzed> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Most turns of a soak once spent all their time on loading the corpus.
+    #[test]
+    fn a_run_is_repeated_until_it_tries_new_inputs_or_fails() {
+        let tried = |broke: Option<&str>| {
+            // Ten inputs a second, of which the first 500 are known.
+            let run = |seconds| {
+                let executions = (10 * u64::from(seconds)).saturating_sub(500);
+                Ok(Fuzzed { known: 500, executions, broke: broke.map(str::to_owned) })
+            };
+            long_enough(30, &run).unwrap().executions
+        };
+        assert_eq!(tried(None), 100 + 700);
+        assert_eq!(tried(Some("crash-1")), 0);
+    }
 
     #[test]
     fn what_a_fuzzer_prints_is_read() {
