@@ -6,12 +6,18 @@ use crate::error::CodecError;
 
 /// Appends a number.
 #[inline]
-pub(crate) fn push(bytes: &mut Vec<u8>, mut number: u64) {
+pub(crate) fn push(bytes: &mut Vec<u8>, number: u64) {
+    write(number, |byte| bytes.push(byte));
+}
+
+/// Encodes a number, byte by byte.
+#[inline]
+pub(crate) fn write(mut number: u64, mut put: impl FnMut(u8)) {
     while number >= 0x80 {
-        bytes.push(number.to_le_bytes()[0] | 0x80);
+        put(number.to_le_bytes()[0] | 0x80);
         number >>= 7;
     }
-    bytes.push(number.to_le_bytes()[0]);
+    put(number.to_le_bytes()[0]);
 }
 
 /// Appends the length of a slice, then the slice.

@@ -90,8 +90,9 @@ impl Totals {
     }
 }
 
-/// A running total in a payload. Each increment reads one, so this avoids serde.
+/// A running total in a payload. Each increment reads and writes one, so this avoids serde.
 pub(super) trait Total: Sized {
+    fn write(&self, payload: &mut Payload);
     fn take(rest: &mut &[u8]) -> Option<Self>;
 
     #[inline]
@@ -102,12 +103,22 @@ pub(super) trait Total: Sized {
 
 impl Total for u64 {
     #[inline]
+    fn write(&self, payload: &mut Payload) {
+        payload.assign_numbers([*self]);
+    }
+
+    #[inline]
     fn take(rest: &mut &[u8]) -> Option<Self> {
         number::take(rest).ok()
     }
 }
 
 impl Total for Totals {
+    #[inline]
+    fn write(&self, payload: &mut Payload) {
+        payload.assign_numbers([self.up, self.down]);
+    }
+
     #[inline]
     fn take(rest: &mut &[u8]) -> Option<Self> {
         Some(Self { up: u64::take(rest)?, down: u64::take(rest)? })
@@ -138,11 +149,15 @@ impl PnCounterView {
             return Ok(());
         }
         let author = rows.author();
-        let key = total_row(&self.0, &author)?;
+        // `total_row` and `reset_row`, built in place.
+        let (mut key, mut note) = (RowKey::blank(), RowKey::blank());
+        let fits = self.0.write_row(author.as_bytes(), &[], &mut key);
+        fits.and(self.0.write_row(author.as_bytes(), &[0], &mut note))
+            .ok_or(DataError::from(KeyError::TooLong))?;
         let mut total = Totals::default();
         rows.peek(&key, &mut |entries| total = own_total(entries, &author).unwrap_or_default())?;
         // A clear may remove the writer's total and leave a reset's note. Continue from the note, so that new changes count.
-        rows.peek(&reset_row(&self.0, &author)?, &mut |entries| total = noted(entries).max(total))?;
+        rows.peek(&note, &mut |entries| total = noted(entries).max(total))?;
         let side = if n > 0 { &mut total.up } else { &mut total.down };
         *side = side.checked_add(n.unsigned_abs()).ok_or(DataError::CounterFull)?;
         rows.put(key, payload(&total))
@@ -228,10 +243,11 @@ pub(super) fn replica_of(element: &[u8]) -> Option<ReplicaId> {
     element.try_into().ok().map(ReplicaId::from_bytes)
 }
 
-pub(super) fn payload<T: Serialize>(totals: &T) -> Payload {
-    let mut room = [0; 20];
-    let bytes = postcard::to_slice(totals, &mut room).ok();
-    bytes.and_then(|bytes| Payload::from_slice(bytes)).expect("totals are at most two varints")
+#[inline]
+pub(super) fn payload(total: &impl Total) -> Payload {
+    let mut payload = Payload::default();
+    total.write(&mut payload);
+    payload
 }
 
 /// The total that `replica` itself wrote last. More than one entry of its own means a fork; the newest is its total.
@@ -299,6 +315,17 @@ mod tests {
         assert_eq!(a.value(), 0);
         a.add(1).unwrap();
         assert_eq!(a.value(), 1);
+    }
+
+    #[test]
+    fn totals_of_every_length_have_the_bytes_of_postcard() {
+        let numbers = || (0..64).flat_map(|bit| [(1_u64 << bit) - 1, 1 << bit]).chain([u64::MAX]);
+        for up in numbers() {
+            assert_eq!(*payload(&up), *crate::codec::encode(&up));
+            for totals in numbers().map(|down| Totals { up, down }) {
+                assert_eq!(*payload(&totals), *crate::codec::encode(&totals));
+            }
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ use core::cmp::Ordering;
 use core::hash::{Hash, Hasher};
 use core::ops::Deref;
 
+use crate::codec::number;
 use crate::id::cut;
 
 /// Holds a path of eight bytes and a UUID as text.
@@ -45,6 +46,22 @@ impl Bytes {
             fill(bytes, parts);
             *last = len;
         }
+    }
+
+    /// Encodes a few numbers in place.
+    #[inline]
+    pub(crate) fn assign_numbers<const N: usize>(&mut self, numbers: [u64; N]) {
+        const { assert!(N * 10 <= INLINE, "a varint has up to ten bytes") };
+        *self = Self::default();
+        let Self::Inline(Block([bytes @ .., len])) = self else { return };
+        let mut end = 0;
+        for number in numbers {
+            number::write(number, |byte| {
+                bytes[usize::from(end)] = byte;
+                end += 1;
+            });
+        }
+        *len = end;
     }
 
     /// A faster `other.starts_with(self)`. A short prefix needs no call.

@@ -43,6 +43,12 @@ impl Payload {
     pub(crate) fn assign(&mut self, parts: &[&[u8]]) -> Option<()> {
         (parts.iter().map(|part| part.len()).sum::<usize>() <= PAYLOAD_BYTES).then(|| self.0.assign(parts))
     }
+
+    /// Encodes up to four varints in place.
+    #[inline]
+    pub(crate) fn assign_numbers<const N: usize>(&mut self, numbers: [u64; N]) {
+        self.0.assign_numbers(numbers);
+    }
 }
 
 impl Deref for Payload {
