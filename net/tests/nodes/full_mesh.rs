@@ -21,7 +21,10 @@ async fn mesh(setups: impl IntoIterator<Item = Setup>, anti_entropy: Duration) -
         let anti_entropy_ms = anti_entropy.as_secs() * 1000;
         setup.config = Config { push: Push::Auto(8), anti_entropy_ms, ..setup.config };
         setup.settings.peers = nodes.iter().map(Node::address).collect();
-        nodes.push(setup.start().await);
+        let node = setup.start().await;
+        // One at a time: the handshakes of 40 nodes at once ran into their time limits on a busy machine.
+        node.until("in sync with the earlier nodes", |status| in_sync(status) == nodes.len()).await;
+        nodes.push(node);
     }
     all_in_sync(&nodes).await;
     // No event shows that the lists of neighbours have arrived.
