@@ -18,7 +18,7 @@ pub(crate) fn all(top: &Path) -> Result<(), String> {
 
 /// The package's folder. Builds the package if no earlier step of this run has.
 fn built(top: &Path) -> Result<PathBuf, String> {
-    let (package, _lock) = (top.join(npm::PACKAGE), setup::lock("package")?);
+    let package = top.join(npm::PACKAGE);
     if !package.join("dist/index.js").exists() {
         npm::build(top)?;
     }

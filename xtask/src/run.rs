@@ -86,8 +86,7 @@ fn all(steps: &[&Step], start: impl Fn(&Step) -> Result<f64, String> + Sync) -> 
         lane(Lane::First).for_each(run);
         scope.spawn(|| lane(Lane::Rust).for_each(run));
         packing.join().expect("running a step does not panic");
-        scope.spawn(|| lane(Lane::Package).for_each(run));
-        lane(Lane::Browser).for_each(run);
+        lane(Lane::Package).for_each(run);
     });
     report(&finished(), steps.len(), begin.elapsed().as_secs_f64())
 }
@@ -127,8 +126,7 @@ mod tests {
         let (result, started) = with_failure("");
         assert_eq!((result, started.len()), (Ok(()), steps::ALL.len()));
         let place = |name| started.iter().position(|started| *started == name);
-        let needs = ["node", "browser"].into_iter().flat_map(|later| [("test", later), ("npm", later)]);
-        for (earlier, later) in needs.chain([("test", "workspace")]) {
+        for (earlier, later) in [("test", "workspace"), ("test", "node"), ("npm", "node")] {
             assert!(place(earlier) < place(later), "{started:?}");
         }
     }

@@ -30,11 +30,10 @@ pub(crate) fn install_missing(top: &Path) -> Result<(), String> {
 
 /// Installs a Debian package if the command `probe` fails in `folder`.
 pub(crate) fn system_package(folder: &Path, probe: &str, package: &str) -> Result<(), String> {
-    // Before the probe, which may pass while another step is still installing.
-    let _lock = lock_apt()?;
     if Line::parse(probe).capture(folder).is_ok_and(|(works, _)| works) {
         return Ok(());
     }
+    let _lock = lock_apt()?;
     run(folder, "apt-get update")
         .and_then(|()| run(folder, &format!("apt-get install -y --no-install-recommends {package}")))
         .map_err(|problem| format!("{problem}; the tests need {package}: install it, and run them again"))
@@ -42,13 +41,8 @@ pub(crate) fn system_package(folder: &Path, probe: &str, package: &str) -> Resul
 
 /// Waits until no other step uses apt, which would fail instead of waiting.
 pub(crate) fn lock_apt() -> Result<File, String> {
-    lock("apt")
-}
-
-/// Waits until no other step holds the lock of this name.
-pub(crate) fn lock(name: &str) -> Result<File, String> {
     files::create_folder(&folders::target())?;
-    let path = folders::target().join(format!("{name}.lock"));
+    let path = folders::target().join("apt.lock");
     File::create(&path).and_then(|file| file.lock().map(|()| file)).map_err(files::cannot("lock", &path))
 }
 

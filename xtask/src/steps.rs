@@ -20,8 +20,6 @@ pub(crate) enum Lane {
     Packing,
     /// Tests the npm package, after the first lane and the packing. These steps often wait, so they run beside the Rust lane.
     Package,
-    /// Starts together with the package lane. The tests in Chromium take longer than that whole lane.
-    Browser,
     /// Steps that only compute. They use the CPU time that the others leave.
     Background,
 }
@@ -30,7 +28,7 @@ impl Lane {
     /// The argument of `nice`. Higher is less urgent.
     pub(crate) fn niceness(self) -> u8 {
         match self {
-            Lane::First | Lane::Rust | Lane::Package | Lane::Browser => 0,
+            Lane::First | Lane::Rust | Lane::Package => 0,
             Lane::Packing => 10,
             Lane::Background => 19,
         }
@@ -38,7 +36,7 @@ impl Lane {
 
     /// Whether its output is shown as it comes. Such lanes never overlap. The output of the others follows each step.
     pub(crate) fn is_live(self) -> bool {
-        matches!(self, Lane::First | Lane::Browser)
+        matches!(self, Lane::First | Lane::Package)
     }
 }
 
@@ -51,7 +49,7 @@ pub(crate) struct Step {
 
 #[rustfmt::skip]
 pub(crate) const ALL: &[Step] = {
-    use Lane::{Background, Browser, First, Package, Packing, Rust};
+    use Lane::{Background, First, Package, Packing, Rust};
     &[
         Step { name: "test",      lane: First,      work: test,                   about: "the README's test command" },
         Step { name: "workspace", lane: Rust,       work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
@@ -61,7 +59,7 @@ pub(crate) const ALL: &[Step] = {
         Step { name: "install",   lane: Rust,       work: install::run,           about: "the crates, the archive and the git address, used from outside" },
         Step { name: "npm",       lane: Packing,    work: npm::pack,              about: "builds and packs the npm package" },
         Step { name: "node",      lane: Package,    work: npm_tests::node,        about: "lints, types, and its tests in Node" },
-        Step { name: "browser",   lane: Browser,    work: npm_tests::browser,     about: "its tests in Chromium" },
+        Step { name: "browser",   lane: Package,    work: npm_tests::browser,     about: "its tests in Chromium" },
         Step { name: "tarball",   lane: Package,    work: npm_tests::tarball,     about: "the installed tarball, with bundlers and released programs" },
         Step { name: "native",    lane: Package,    work: npm_tests::native,      about: "WebAssembly against the native simulator and desktop board" },
         Step { name: "format",    lane: Background, work: format,                 about: "rustfmt" },
