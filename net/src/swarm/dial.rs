@@ -13,8 +13,9 @@ use crate::network::Answer;
 
 /// Dials start from the listening port, so that peers see the address for hole punching. There are two exceptions.
 ///
-/// Windows sockets may refuse to bind that port again, as they do in Wine. And a WebSocket port is public, so it needs no
-/// hole punching, while the error of a [crossed](Awaited::may_have_crossed) dial to it looks like any other.
+/// * Windows sockets may refuse to bind that port again, as they do in Wine.
+/// * WebSocket dials use a new port, so that they cannot [cross](Awaited::may_have_crossed). Their errors would not show
+///   a crossing, and they need no hole punching.
 pub(super) fn first_port(address: &Multiaddr) -> PortUse {
     let is_websocket = || address.iter().any(|part| matches!(part, Protocol::Ws(_) | Protocol::Wss(_)));
     let is_new = cfg!(windows) || (!cfg!(target_family = "wasm") && is_websocket());
