@@ -32,9 +32,14 @@ fn a_full_gateway_says_so_and_recovers() {
     client.get("status").problem(503, "unavailable", "--http-connections");
     drop(streams);
     wait_for("a free connection", || client.get("status").status == 200);
-    let mut stranger = client.raw(&client.with("").head("GET /healthz", &[]).repeat(2)).expect("it listens");
-    assert_eq!(stranger.response().expect("a response").status, 200);
-    assert!(stranger.is_closed(), "a connection without a token gets one response");
+    // The gateway may not have seen yet that the last client has left, so it may be full once more.
+    let two_requests = client.with("").head("GET /healthz", &[]).repeat(2);
+    wait_for("a free connection for a stranger", || {
+        let mut stranger = client.raw(&two_requests).expect("it listens");
+        let status = stranger.response().expect("a response").status;
+        assert!(stranger.is_closed(), "a connection without a token gets one response");
+        status == 200
+    });
 }
 
 /// All of them wait for the same ten seconds.
