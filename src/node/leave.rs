@@ -30,7 +30,12 @@ impl Node {
         }
         let space = self.join(&Ticket::new(space.id(), space.name(), [])).await?;
         if space.role().is_some() && !space.was_removed() {
-            self.sync(&space, address).await?;
+            let synced = self.sync(&space, address).await;
+            // An admin may have removed this device already.
+            if space.was_removed() {
+                return Ok(space);
+            }
+            synced?;
             space.remove_member(&self.device()).await?;
         }
         // A member that has the removal refuses this device. That refusal is the receipt; the first stream may end without it.

@@ -112,6 +112,14 @@ fn a_member_that_left_offline_can_send_its_removal_later() {
     }
 }
 
+/// Regression: `leave --tell` failed if its own sync was the first to report the removal.
+#[test]
+fn a_member_that_was_removed_can_still_leave() {
+    let Pair { ada, bo, serving } = &Pair::closed();
+    ada.ask("revoke board bo");
+    bo.json(&["leave", "board", "--tell", &serving.address]);
+}
+
 #[test]
 fn output_names_members_and_invitations_can_be_cancelled() {
     let pair @ Pair { ada, bo, .. } = &Pair::closed();
