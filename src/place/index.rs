@@ -177,3 +177,25 @@ impl Index {
         self.lines.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outdated_lines_are_dropped_once_they_are_many() {
+        let folder = tempfile::tempdir().unwrap();
+        let (path, id) = (folder.path().join("index"), SpaceId([1; 32]));
+        fs::write(&path, "").unwrap();
+        let (index, zeros) = (Index::read(path.clone()).0, "00".repeat(32));
+        let digest = HEXLOWER.encode(&Digest::default());
+        let record = Arc::new(Record::parse(&format!("board 1 1 {zeros} {digest} 5 0 - - 0 ")).unwrap());
+        let lines_after = |closings| {
+            (0..closings).for_each(|_| index.note_closed(&id, &record));
+            index.compact(1, || vec![(id, Arc::clone(&record))]);
+            fs::read_to_string(&path).unwrap().lines().count()
+        };
+        assert_eq!([SPARE_LINES, 3].map(lines_after), [SPARE_LINES, 1]);
+        assert_eq!(Index::read(path).1[&id].rows, 5);
+    }
+}

@@ -66,6 +66,19 @@ async fn a_majority_is_one_of_declared_voters() {
     net.close().await.expect("closed");
 }
 
+/// Otherwise both halves of a partition could confirm their writes.
+#[tokio::test(flavor = "multi_thread")]
+async fn half_of_the_voters_are_no_majority() {
+    let net = network(2).await.expect("opens");
+    let boards = net.create("board").await.expect("created");
+    let ids: Vec<_> = net.nodes().iter().map(Node::id).collect();
+    boards[0].set_voters(&ids).await.expect("kept");
+    net.cut(0, 1);
+    let half = boards[0].counter("likes").add(1).confirmed_by(Quorum::Majority, SOON).await;
+    assert!(matches!(half, Err(Error::NotConfirmed { got: 1, wanted: 2, .. })), "{half:?}");
+    net.close().await.expect("closed");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_that_asks_others_shows_what_they_hold() {
     let net = network(3).await.expect("opens");

@@ -136,6 +136,15 @@ async fn a_group_grows_by_snapshots_and_outlives_its_first_hub() {
     assert_eq!(former.allow(None).await, Err(ClaimError::NotAllowed(hubs[0].node.id())));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_of_seven_hubs_takes_no_eighth() {
+    let (hubs, list) = founded(7).await;
+    let mut eighth = Hub::new().await;
+    eighth.start(&list).await;
+    invalid(hubs[0].claims().add_hub(&eighth.address).await, "at most 7 hubs");
+    hubs[0].claims().add_hub(&list[6]).await.expect("a member may be added again");
+}
+
 /// With its old seat, it would elect the hub that lacks the claim.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_hub_that_lost_its_file_has_no_vote_until_it_is_added_again() {

@@ -5,6 +5,15 @@ use serde_json::Value;
 use crate::shapes::check;
 use crate::support::{Home, wait_for};
 
+/// A plain ticket would look limited, and let any device write for ever.
+#[test]
+fn an_open_space_has_no_limited_tickets() {
+    let home = Home::with_space("board");
+    for limit in ["--expires 1h", "--role read"] {
+        home.line(&format!("ticket board {limit}")).refused(1, "`board` is open");
+    }
+}
+
 #[test]
 fn a_closed_space_admits_only_invited_devices() {
     let (home, away, late) = (Home::empty(), Home::empty(), Home::empty());

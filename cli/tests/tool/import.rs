@@ -47,6 +47,17 @@ fn one_table_reads_the_same_in_every_form() {
 }
 
 #[test]
+fn codes_that_look_like_numbers_stay_text() {
+    let home = Home::with_space("board");
+    let file = "id,part,phone,long,mass\na,12e3,+41,12345678901234567890123,1.5e3\n";
+    home.piped("import board/m - --key id", file).fine();
+    assert_eq!(
+        home.ask("export board/m")["a"],
+        json!({ "id": "a", "part": "12e3", "phone": "+41", "long": "12345678901234567890123", "mass": 1500.0 })
+    );
+}
+
+#[test]
 fn an_import_error_names_its_position_and_writes_nothing() {
     let home = Home::with_space("board");
     let cases: [(&str, &[u8], &str); 16] = [

@@ -198,7 +198,7 @@ fn a_position_beyond_the_end_or_inside_of_a_character_changes_nothing() {
         assert!(error.contains(words), "{error}");
         assert_eq!(device.get(), "a😀b");
     }
-    assert!("01ff".parse::<TextAnchor>().is_err() && "é0".parse::<TextAnchor>().is_err());
+    assert!(["01ff", "é0", "02"].iter().all(|cursor| cursor.parse::<TextAnchor>().is_err()));
 }
 
 /// A hostile member, or a machine that is restored with its memory, writes rows that contradict others.

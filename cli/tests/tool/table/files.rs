@@ -1,6 +1,6 @@
 //! Imports into tables, and their exports as JSON and CSV.
 
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
 use super::record;
 use crate::support::{Home, Pair};
@@ -82,6 +82,27 @@ fn exports_import_again_and_text_stays_text() {
     home.ask("map put board/m k 1");
     home.line("export board/m --csv").refused(1, "only a table");
     serving.stop();
+}
+
+/// Spreadsheets for East Asian languages also start a formula at these signs.
+#[test]
+fn a_csv_export_guards_the_wide_signs_of_formulas() {
+    let home = Home::with_space("board");
+    let record = json!({ "a": "＝1", "b": "＋1", "c": "－1", "d": "＠A1" });
+    home.piped("import board/t -", json!([{ "key": "k", "record": record }]).to_string()).fine();
+    assert_eq!(home.line("export board/t --csv").fine(), "key,a,b,c,d\nk,'＝1,'＋1,'－1,'＠A1\n");
+}
+
+#[test]
+fn a_csv_export_has_at_most_the_columns_of_a_spreadsheet() {
+    let home = Home::with_space("board");
+    let fields: Vec<_> = (1..16_384).map(|n| (format!("f{n}"), json!(1))).collect();
+    let row = |part: &[(String, Value)]| json!({ "key": part[0].0, "record": Map::from_iter(part.to_vec()) });
+    home.piped("import board/t -", Value::from_iter(fields.chunks(4096).map(row)).to_string()).fine();
+    let csv = home.line("export board/t --csv").fine();
+    assert_eq!(csv.lines().next().map(|header| header.split(',').count()), Some(16_384));
+    home.ask("table patch board/t f1 more=1");
+    home.line("export board/t --csv").refused(1, "export it as JSON");
 }
 
 #[test]
