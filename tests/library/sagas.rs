@@ -1,6 +1,7 @@
-//! Sagas under partitions, with unreadable rows, and together with undo.
+//! Sagas under partitions, with failed compensations or unreadable rows, and together with undo.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -9,7 +10,7 @@ use rejoin::{Runner, SagaState, Space, Trouble};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-use crate::PATIENCE;
+use crate::{PATIENCE, alone};
 
 /// A booking service that is idempotent per key.
 #[derive(Clone, Default)]
@@ -124,4 +125,40 @@ async fn bad_rows_and_undo_do_not_affect_sagas() {
     assert_eq!(trips.states().expect("read"), [("trip".to_owned(), SagaState::Done)]);
     net.close().await.expect("closed");
     running.await.expect("no panic").expect("with its node");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stuck_saga_is_resumed_or_closed() -> rejoin::Result<()> {
+    let (_node, office) = alone().await?;
+    let (trips, attempts) = (office.sagas::<String>("trips"), Arc::new(AtomicU32::new(0)));
+    let counted = Arc::clone(&attempts);
+    let cancel = move |_| {
+        let attempt = counted.fetch_add(1, Ordering::Relaxed) + 1;
+        async move { if attempt == 4 { Ok(()) } else { Err(Trouble::for_now("busy")) } }
+    };
+    let no_room = |_| async { Err::<(), _>(Trouble::for_good("full")) };
+    let steps =
+        trips.runner().step("seat", |_| async { Ok(()) }, cancel).step("room", no_room, |_| async { Ok(()) });
+    tokio::spawn(steps.tries(2).pauses(Duration::from_millis(1), Duration::from_millis(1)).run(1));
+    let reaches = async |id, wanted: SagaState| {
+        let mut states = trips.watch(id);
+        let waiting =
+            async { while states.next().await.expect("the node is open").as_ref() != Some(&wanted) {} };
+        timeout(PATIENCE, waiting).await.unwrap_or_else(|_| panic!("{:?}", trips.state(id)));
+    };
+    let stuck = SagaState::Stuck("seat: busy".into());
+
+    trips.start("first", "Ada".into()).await?;
+    reaches("first", stuck.clone()).await;
+    assert_eq!((attempts.load(Ordering::Relaxed), trips.input("first")?), (2, Some("Ada".into())));
+    // The compensation gets two new attempts, and needs both.
+    assert!(trips.resume("first").await?);
+    reaches("first", SagaState::Undone("room: full".into())).await;
+    assert!(!trips.resume("first").await? && !trips.close("first").await?, "it is not stuck");
+
+    trips.start("second", "Bo".into()).await?;
+    reaches("second", stuck).await;
+    assert!(trips.close("second").await? && !trips.resume("second").await?);
+    assert_eq!((trips.state("second")?, attempts.load(Ordering::Relaxed)), (Some(SagaState::Closed), 6));
+    Ok(())
 }

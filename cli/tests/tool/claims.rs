@@ -52,6 +52,27 @@ fn a_device_takes_a_lock_and_a_deposed_holder_cannot_write() {
 }
 
 #[test]
+fn an_operator_changes_the_hubs_the_devices_and_the_tokens_of_a_group() {
+    let (first, second, device) = (Home::empty(), Home::empty(), Home::empty());
+    let [second_id, device_id] = [&second, &device].map(|home| home.line("init").fine().trim().to_owned());
+    let serving = serve_alone(&first);
+    let take = |key: &str| device.line(&format!("claim take {key} --at {} --within 60", serving.address));
+    first.ask(&format!("agree allow {device_id}"));
+    first.ask("agree skip 100");
+    assert_eq!(take("job").fine(), "101\n");
+    first.ask(&format!("agree deny {device_id}"));
+    take("other").refused(ERROR, "rejoin agree allow");
+
+    let joining = second.serve(&["--agree", &serving.address]);
+    let hubs = |line: &str| first.ask(&format!("agree {line} --within 60"))["hubs"].as_array().map(Vec::len);
+    assert_eq!(hubs(&format!("add {}", joining.address)), Some(2));
+    first.line(&format!("agree remove {device_id}")).refused(ERROR, "is not in the group");
+    assert_eq!(hubs(&format!("remove {second_id}")), Some(1));
+    serving.stop();
+    joining.stop();
+}
+
+#[test]
 fn a_hub_without_its_group_says_what_is_missing() {
     let (hub, other) = (Home::empty(), Home::empty());
     hub.line("claim take job").refused(ERROR, "rejoin serve --agree");

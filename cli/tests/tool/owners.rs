@@ -87,6 +87,28 @@ fn purge_erases_deleted_values_and_keeps_everything_else() {
     assert_eq!(bo.ask("export board"), ada.ask("export board"));
 }
 
+/// A purge copies the file in steps of 4 MiB.
+#[test]
+fn purge_keeps_every_row_of_a_large_space() {
+    let home = Home::with_space("board");
+    home.piped("import board/m -", rows(0..90, 60_000)).fine();
+    let before = home.ask("spaces");
+    home.ask("purge board");
+    assert_eq!(home.ask("spaces"), before);
+    home.ask("verify");
+}
+
+#[test]
+fn a_merge_follows_a_bounded_counter_up_and_down() {
+    let home = Home::with_space("a");
+    home.ask("new b");
+    for (change, merged) in [("add a/stock 5", 5), ("take a/stock 2", 3)] {
+        home.ask(&format!("bounded {change}"));
+        home.ask("merge a b");
+        assert_eq!(home.ask("export b/stock"), merged);
+    }
+}
+
 #[test]
 fn two_spaces_merge_by_type() {
     let home = Home::with_space("a");

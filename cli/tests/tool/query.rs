@@ -1,4 +1,4 @@
-//! A query that cannot match returns an error with the reason.
+//! Queries of maps: their ranges, and errors for those that cannot match.
 
 use serde_json::json;
 
@@ -20,4 +20,18 @@ fn a_misspelt_field_or_a_surplus_condition_is_refused() {
     }
     assert_eq!(home.ask("query board/t --by owner --equal bo"), json!([]));
     home.ask("query board/t --by early --drop");
+}
+
+#[test]
+fn a_range_includes_both_of_its_ends() {
+    let home = Home::with_space("board");
+    let names = json!({ "a": { "name": "Ada" }, "b": { "name": "Bo" }, "c": { "name": "Bob" } });
+    home.piped("import board/m -", names.to_string()).fine();
+    for (range, wanted) in
+        [("--from Bo", "bc"), ("--to Bo", "ab"), ("--from B --to Bo", "b"), ("--starting Bo", "bc")]
+    {
+        let found = home.ask(&format!("query board/m --by name {range}"));
+        let keys = found.as_array().expect("a list").iter().filter_map(|entry| entry["key"].as_str());
+        assert_eq!(keys.collect::<String>(), wanted, "{range}");
+    }
 }

@@ -10,7 +10,7 @@ use std::thread;
 use rustix::pty::{OpenptFlags, grantpt, openpt, ptsname, unlockpt};
 use rustix::termios::{Winsize, tcsetwinsize};
 
-use crate::support::{Home, PATIENCE, rows};
+use crate::support::{Home, PATIENCE, Pair, rows};
 
 /// Runs a command on its own pseudo-terminal and returns the output.
 fn shown(mut command: Command, columns: u16) -> String {
@@ -147,4 +147,16 @@ fn long_commands_show_progress() {
         let text = shown(home.command(arguments), 80);
         assert!(text.contains(unit) && text.contains(" left"), "{arguments:?}: {text:?}");
     }
+}
+
+#[test]
+fn a_diff_lists_what_a_peer_lacks_without_escape_sequences() {
+    let pair @ Pair { ada, .. } = &Pair::closed();
+    pair.meet().fine();
+    ada.ask("map put board/m \u{1b}[2J \u{1b}[1A");
+    let text = shown(ada.command(&["diff", "bo", "--color", "never"]), 80);
+    assert!(["lacks 1 change", "m (map): 1 row"].iter().all(|words| text.contains(words)), "{text}");
+    assert!(text.contains("[2J") && !text.contains('\u{1b}'), "{text:?}");
+    let peers = shown(ada.command(&["peers", "--color", "never"]), 120);
+    assert!(peers.starts_with("space") && peers.contains("bo"), "{peers}");
 }

@@ -44,6 +44,7 @@ fn a_wrong_request_names_its_mistake_and_writes_nothing() {
         ("PUT maps/m/b", "Buy milk", 400, "bad-request", "double quotes"),
         ("PUT maps/m/b", "", 400, "bad-request", "not JSON"),
         ("PUT maps/m/b?confrim=1", "1", 400, "bad-request", "no parameter `confrim`; it has after, confirm"),
+        ("PUT maps/m/b?ttl=1&ttl=2", "1", 400, "bad-request", "`ttl` only once"),
         ("PUT maps/m/b?within=61", "1", 400, "bad-request", "from 0 to 60"),
         ("PUT maps/m/b?after=x", "1", 400, "bad-request", "Rejoin-Token"),
         ("PUT maps/m/%FF", "1", 400, "bad-request", "UTF-8"),
@@ -182,4 +183,15 @@ fn records_are_patched_and_selected_in_pages() {
     assert_eq!(pages(client, open, |_| {}), wanted);
     assert_eq!(pages(client, "tables/tasks?where=due%3C3&limit=2", |_| {}), [&["t0", "t10"][..], &["t5"]]);
     client.get("tables/tasks?where=dew%3D1").problem(422, "invalid-data", "due");
+}
+
+#[test]
+fn a_query_takes_a_range_or_a_prefix() {
+    let Hub { client, home, .. } = &Hub::open();
+    let names = json!({ "a": { "name": "Ada" }, "b": { "name": "Bo" }, "c": { "name": "Bob" } });
+    home.piped("import board/m -", names.to_string()).fine();
+    for (range, keys) in [("from=Bo", &["b", "c"][..]), ("from=B&to=Bo", &["b"]), ("starting=A", &["a"])] {
+        assert_eq!(pages(client, &format!("query/m?by=name&{range}"), |_| {}), [keys], "{range}");
+    }
+    client.get("query/m?by=name&starting=A&to=B").problem(422, "invalid-data", "either `starting`");
 }

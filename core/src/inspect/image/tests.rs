@@ -214,6 +214,25 @@ fn flipped_bits_and_truncation_are_detected() {
     assert_eq!(parts(&newer), Err(ImageError::Newer { found: 9, known: 1 }));
 }
 
+/// The writes that a fork removed are in no row, so a backup has their only other copy.
+#[test]
+fn an_image_keeps_the_writes_that_were_lost_in_forks() {
+    let lost = |number: u32| {
+        let dot = Dot::new(ReplicaId::from_u128(5), number.into());
+        let entry = Entry::new(&key(number), dot, Timestamp(1), Payload::new(b"lost".as_slice()).unwrap());
+        let name = [&dot.to_bytes()[..], &entry.hash.0].concat();
+        (Table::Forks, name, Some(codec::encode(&(key(number), entry))))
+    };
+    // They fill more than one block.
+    let changes: Vec<Change> = (1..).take(LISTED + 1).map(lost).collect();
+    let mut store = MemoryStore::new();
+    store.apply(&Commit::new(0, changes.clone())).unwrap();
+    let (restored, ..) = loaded(&image(&mut engine(1, store)).unwrap());
+    for (table, name, value) in changes {
+        assert_eq!(restored.get(table, &name).unwrap(), value);
+    }
+}
+
 #[test]
 fn an_inconsistent_store_makes_no_image() {
     let sound = lived().into_store();
