@@ -5,7 +5,7 @@ use serde_json::Value;
 use crate::shapes::check;
 use crate::support::{Home, wait_for};
 
-/// A plain ticket would look limited, and let any device write for ever.
+/// A ticket of an open space never expires and always allows writes, so the command must refuse these options.
 #[test]
 fn an_open_space_has_no_limited_tickets() {
     let home = Home::with_space("board");

@@ -158,5 +158,6 @@ fn a_diff_lists_what_a_peer_lacks_without_escape_sequences() {
     assert!(["lacks 1 change", "m (map): 1 row"].iter().all(|words| text.contains(words)), "{text}");
     assert!(text.contains("[2J") && !text.contains('\u{1b}'), "{text:?}");
     let peers = shown(ada.command(&["peers", "--color", "never"]), 120);
-    assert!(peers.starts_with("space") && peers.contains("bo"), "{peers}");
+    let rows: Vec<Vec<&str>> = peers.lines().map(|line| line.split_whitespace().take(2).collect()).collect();
+    assert_eq!(rows, [["space", "peer"], ["board", "bo"]], "{peers}");
 }
