@@ -13,10 +13,11 @@
 use alloc::vec::Vec;
 
 use super::bounded::{pair_of, transfer_row};
-use super::counter::{Totals, payload, replica_of, reset_row, total_row};
+use super::counter::{Totals, noted, payload, replica_of, reset_row, total_row};
+use super::{OnceKey, PnCounterView, once};
 use crate::codec;
 use crate::id::ReplicaId;
-use crate::row::{Carry, Kind, Named, Payload, RowKey};
+use crate::row::{Carry, Entry, Kind, Named, Payload, RowKey};
 
 /// All data types whose rows name replicas: the counters.
 pub(crate) struct Counters;
@@ -72,5 +73,21 @@ impl Carry for Counters {
         let (note, total) = (read(key.kind(), note)?, read(key.kind(), total)?);
         let (up, down) = (note.up.min(total.up), note.down.min(total.down));
         Some(write(key.kind(), Totals { up, down }))
+    }
+
+    fn united(&self, key: &RowKey, live: &[Entry], other: &Payload) -> Option<Payload> {
+        PnCounterView::united(key, live, other)
+    }
+}
+
+impl PnCounterView {
+    /// The payload that stands for the `live` entries of a row and a concurrent `other`, if either is a reset. Resets combine whatever
+    /// their times. `None` for all other rows and payloads.
+    pub fn united(row: &RowKey, live: &[Entry], other: &Payload) -> Option<Payload> {
+        if Counters.named(row).is_some_and(|(_, named)| named == Named::Note) {
+            return Some(payload(&noted(live).max(read(row.kind(), other)?)));
+        }
+        let (is_keyed, zero) = (row.kind() == Kind::PN_COUNTER && OnceKey::names(row), once::payload(0));
+        (is_keyed && (*other == zero || live.iter().any(|entry| entry.payload == zero))).then_some(zero)
     }
 }

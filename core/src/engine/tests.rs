@@ -20,6 +20,7 @@ use crate::sync::frame;
 use crate::sync::message::{HelloVector, Message, Previous, VectorEntry, YouWere};
 use crate::sync::table::{self, Table};
 
+mod adopting;
 mod bulk;
 mod closed;
 mod expiry;

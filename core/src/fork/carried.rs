@@ -77,6 +77,18 @@ impl<'a, S: Store> Carried<'a, S> {
         Ok(stays)
     }
 
+    /// Leaves the amount in a note or a total of the old id out of the new total, although the store does not hold it.
+    pub(crate) fn exclude(&mut self, key: &RowKey, amount: Payload) -> Result<(), StoreError> {
+        let old = self.rename.old;
+        let is_old = self.carry.named(key).is_some_and(|(id, _)| id == old);
+        if is_old && let Some(total) = self.carry.row_of(key, &old, Named::Total) {
+            let mut stays = self.stays(&total)?;
+            stays.push(amount);
+            self.stays.insert(total, stays);
+        }
+        Ok(())
+    }
+
     /// A put under the new id.
     pub(crate) fn put(&mut self, key: &RowKey, payload: &Payload) -> Result<(RowKey, Payload), StoreError> {
         let same = (key.clone(), payload.clone());

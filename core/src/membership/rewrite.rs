@@ -11,7 +11,7 @@ use crate::gather::gather;
 use crate::id::{DeviceKey, Dot};
 use crate::limits::{DELTA_BYTES, DELTA_PUTS};
 use crate::replica::{Space, WriteError};
-use crate::row::{Entry, Kind, Payload, RowKey, StampedRecord, WriteRows as _};
+use crate::row::{Entry, Kind, Named, Payload, RowKey, StampedRecord, WriteRows as _};
 use crate::state::log;
 use crate::state::own_id::Rename;
 use crate::state::published::Overwritten;
@@ -26,6 +26,8 @@ type LastWrites = BTreeMap<RowKey, (Timestamp, Option<Payload>)>;
 pub(super) struct RevokedWrites {
     records: Vec<LogRecord>,
     changes: Vec<(RowKey, Option<Payload>)>,
+    /// Amounts of counters that must not count again: those that were written again before, and those that a revoked reset has seen.
+    spent: Vec<(RowKey, Payload)>,
 }
 
 impl<S: Store> Space<S> {
@@ -81,9 +83,14 @@ impl<S: Store> Space<S> {
     ) -> Result<RevokedWrites, StoreError> {
         let mut last: LastWrites =
             gather(live.into_iter().map(|(key, entry)| (key, (entry.timestamp(), Some(entry.payload)))));
-        let mut records = log::after(&self.overlay, end)?;
-        records.retain(|record| record.fate != Fate::Rewritten);
+        let (repeated, records): (Vec<_>, Vec<_>) =
+            log::after(&self.overlay, end)?.into_iter().partition(|record| record.fate == Fate::Rewritten);
         self.read_writes(&records, &mut last)?;
+        let (carry, mut earlier) = (self.own.carry, LastWrites::new());
+        self.read_writes(&repeated, &mut earlier)?;
+        let notes = last.iter().filter(|(key, _)| matches!(carry.named(key), Some((_, Named::Note))));
+        let spent = earlier.iter().filter(|(key, _)| carry.named(key).is_some()).chain(notes);
+        let spent = spent.filter_map(|(key, (_, payload))| Some((key.clone(), payload.clone()?))).collect();
         let mut changes = Vec::with_capacity(last.len());
         for (key, (time, payload)) in last {
             let row = self.overlay.row(&key)?;
@@ -93,13 +100,17 @@ impl<S: Store> Space<S> {
                     .ok()
                     .and_then(|record| record.added_to(&row)?.encode().ok());
                 changes.extend(united.map(|united| (key, Some(united))));
+            } else if let Some(united) = payload.as_ref().and_then(|other| carry.united(&key, &row, other)) {
+                if row.iter().all(|entry| entry.payload != united) {
+                    changes.push((key, Some(united)));
+                }
             } else if row.iter().all(|entry| entry.timestamp() <= time)
                 && (payload.is_some() || !row.is_empty())
             {
                 changes.push((key, payload));
             }
         }
-        Ok(RevokedWrites { records, changes })
+        Ok(RevokedWrites { records, changes, spent })
     }
 
     fn read_writes(&self, records: &[LogRecord], last: &mut LastWrites) -> Result<(), StoreError> {
@@ -129,7 +140,7 @@ impl<S: Store> Space<S> {
     pub(super) fn write_again(
         &mut self,
         end: Dot,
-        RevokedWrites { records, mut changes }: RevokedWrites,
+        RevokedWrites { records, mut changes, spent }: RevokedWrites,
     ) -> Result<(), StoreError> {
         for record in records {
             let size = record.size + record.killed.len();
@@ -141,6 +152,7 @@ impl<S: Store> Space<S> {
         let (rename, overwritten) =
             (Rename { old: end.replica, after: end.seq, new: own.replica }, Overwritten::new());
         let mut carried = Carried::new(rename, self.own.carry, &self.overlay, &overwritten);
+        spent.into_iter().try_for_each(|(key, amount)| carried.exclude(&key, amount))?;
         for (key, payload) in &mut changes {
             if let Some(payload) = payload {
                 (*key, *payload) = carried.put(key, payload)?;

@@ -1,7 +1,7 @@
 //! Moving rows that contain their writer's replica id, when the writer gets a new id.
 
 use crate::id::ReplicaId;
-use crate::row::{Payload, RowKey};
+use crate::row::{Entry, Payload, RowKey};
 
 /// What a row holds about the replica in its element.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,4 +26,9 @@ pub trait Carry: Sync {
 
     /// `note`, capped at `total`.
     fn at_most(&self, key: &RowKey, note: &Payload, total: &Payload) -> Option<Payload>;
+
+    /// The payload that stands for `live` and a concurrent `other`. `None` if the newest of them wins.
+    fn united(&self, _key: &RowKey, _live: &[Entry], _other: &Payload) -> Option<Payload> {
+        None
+    }
 }

@@ -1,0 +1,124 @@
+//! Tests that revoked changes of a counter count as before when they are written again.
+
+use alloc::collections::BTreeMap;
+use alloc::format;
+
+use super::closed::member;
+use super::*;
+use crate::crdt::{OnceKey, PnCounterView};
+use crate::id::RecordId;
+
+const ADMIN: usize = 0;
+const REMOVED: usize = 1;
+
+#[derive(Clone, Copy, Debug)]
+enum Change {
+    Add(i64),
+    /// Adds under a key that both devices use.
+    Once(i64),
+    Reset,
+}
+
+/// The changes of one counter in the order of their times, each with its device.
+type History = [(usize, Change); 3];
+
+fn histories() -> Vec<History> {
+    let changes = |device, n| {
+        [Change::Add(n), Change::Add(-2 * n), Change::Once(4 * n), Change::Reset]
+            .map(|change| (device, change))
+    };
+    let steps = [changes(ADMIN, 1), changes(REMOVED, 100)].concat();
+    (0..512).map(|n| [n / 64, n / 8 % 8, n % 8].map(|step| steps[step])).collect()
+}
+
+fn counter(number: usize) -> PnCounterView {
+    PnCounterView::at(&format!("{number}")).unwrap()
+}
+
+/// Applies one change to each counter, at a time.
+fn apply(pair: &mut Pair, millis: u64, changes: impl Iterator<Item = (usize, Change)> + Clone) {
+    for (device, engine) in pair.engines.iter_mut().enumerate() {
+        let mut own = changes.clone().enumerate().filter(|(_, (by, _))| *by == device);
+        let written = engine.write(Now { wall_ms: NOW.wall_ms + millis, ..NOW }, |tx| {
+            own.try_for_each(|(number, (_, change))| match change {
+                Change::Add(n) => counter(number).add(tx, n),
+                Change::Once(n) => counter(number).add_once(tx, &OnceKey::new("key"), n).map(drop),
+                Change::Reset => counter(number).reset(tx),
+            })
+        });
+        written.unwrap();
+    }
+    pair.save();
+}
+
+/// Two devices that have both counted, and a function that revokes all later changes of one of them.
+///
+/// The function takes the grant of the engine's device: 1 is the admin's, and 3 admits the removed device again.
+fn begun() -> (Pair, impl Fn(&mut Engine<MemoryStore>, Option<u8>)) {
+    let mut pair = Pair::new([1, 2].map(|number| member(number, 1 << 24, &[1, 2])));
+    for device in [ADMIN, REMOVED] {
+        apply(&mut pair, 0, core::iter::repeat_n((device, Change::Add(10_000)), 512));
+    }
+    pair.meet(1, |_, _| {});
+    let ends = BTreeMap::from_iter(pair.engines[REMOVED].version_vector().iter());
+    let revoke = move |engine: &mut Engine<MemoryStore>, own: Option<u8>| {
+        let [admin, removed] = [1, 2].map(|number| Ed25519::from_seed([number; 32]).device());
+        let grant = |number| RecordId([number; 32]);
+        let grants = [(1, admin, None), (2, removed, Some(ends.clone())), (3, removed, None)];
+        let grants = grants.map(|(number, device, ends)| ((grant(number).tag(), device), ends)).into();
+        engine.admit(Writers { own: own.map(grant), grants, removals: [1; 32], quotas: Vec::new() });
+    };
+    (pair, revoke)
+}
+
+fn adopt(pair: &mut Pair) {
+    pair.engines[ADMIN].adopt(NOW, &Ed25519::from_seed([2; 32]).device()).unwrap();
+    pair.save();
+}
+
+fn counted(engine: &Engine<MemoryStore>) -> Vec<i64> {
+    (0..512).map(|number| counter(number).value(&engine.reader()).unwrap()).collect()
+}
+
+/// Regression: a revoked reset did not cover the revoked additions before it. It also replaced a reset that had seen more, or was
+/// dropped if that one was newer. Amounts that were reset then counted again.
+#[test]
+fn counters_keep_their_values_after_all_short_histories() {
+    // Bit n says whether the devices sync after step n.
+    for (syncs, writer) in (4..8).flat_map(|syncs| [(syncs, ADMIN), (syncs, REMOVED)]) {
+        let ((mut pair, revoke), histories) = (begun(), histories());
+        for (step, number) in (0..3).zip(1..) {
+            apply(&mut pair, number, histories.iter().map(|history| history[step]));
+            if syncs & 1 << step != 0 {
+                pair.meet(1 + number, |_, _| {});
+            }
+        }
+        let before = counted(&pair.engines[writer]);
+        revoke(&mut pair.engines[writer], Some([1, 3][writer]));
+        pair.save();
+        if writer == ADMIN {
+            adopt(&mut pair);
+        }
+        let compared = histories.iter().zip(before.into_iter().zip(counted(&pair.engines[writer])));
+        let wrong = Vec::from_iter(compared.filter(|(_, (before, after))| before != after));
+        assert!(wrong.is_empty(), "{syncs:b}, {writer}: {} differ, such as {:?}", wrong.len(), wrong[0]);
+    }
+}
+
+/// Regression: an uninformed member can forward more revoked changes later. Adopting those added the first amount again.
+#[test]
+fn a_second_adoption_adds_only_what_has_arrived_since() {
+    let (mut pair, revoke) = begun();
+    apply(&mut pair, 1, [(REMOVED, Change::Add(5))].into_iter());
+    pair.meet(2, |_, _| {});
+    apply(&mut pair, 2, [(REMOVED, Change::Add(2))].into_iter());
+    revoke(&mut pair.engines[ADMIN], Some(1));
+    revoke(&mut pair.engines[REMOVED], None);
+    pair.save();
+    adopt(&mut pair);
+    assert_eq!(counted(&pair.engines[ADMIN])[0], 20_005);
+    pair.meet(3, |_, _| {});
+    assert_eq!(counted(&pair.engines[ADMIN])[0], 20_005, "the new change is revoked too");
+    adopt(&mut pair);
+    assert_eq!(counted(&pair.engines[ADMIN])[0], 20_007);
+}
