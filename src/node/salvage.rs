@@ -10,6 +10,7 @@
 //! | row | what is written |
 //! |---|---|
 //! | counter | this device's unsynced amount is added again, because totals under an old id would be ignored |
+//! | reset of a counter | its union with the resets of other devices, whatever their times |
 //! | bounded counter | the same, without checking rights; unsynced transfers of rights stay with the old id |
 //! | any other | the payload, unless the current value is newer or equal |
 
@@ -191,9 +192,11 @@ fn find(
             }
         } else if !is_wanted(&entry.dot.replica) || is_counter && !is_own(&entry.dot.replica) {
             found.counts.of_others += 1;
-        } else if !is_counter && is_done(&entry.dot.replica) {
+        } else if is_counter && found.count(row, entry) {
+            // Totals are added later.
+        } else if is_done(&entry.dot.replica) {
             found.counts.before += 1;
-        } else if !is_counter || !found.count(row, entry) {
+        } else {
             let kept = found.rows.get(row).is_none_or(|kept| kept.rank() < entry.rank());
             if kept && let Some(before) = found.rows.insert(row.clone(), entry.clone()) {
                 // The row has several entries. Only the winner is written again.
@@ -229,7 +232,7 @@ impl Found {
         let kept = self.counters.entry((row.path().to_owned(), row.kind(), id)).or_default();
         if is_reset {
             kept.reset = totals;
-            // The reset is copied like any other row: its author does not matter.
+            // The reset is written with the other rows: its author does not matter.
             return false;
         }
         // Totals count only in the row of their own author.
@@ -263,7 +266,8 @@ async fn write(space: &Space, found: Found, mut before: Before<'_>, what: Salvag
         let (_, written) = space.replica().write_to_keep(|tx| -> Result<(), WriteError> {
             for (row, entry) in part {
                 let live = tx.entries(&row)?;
-                if live.iter().any(|live| live.payload == entry.payload) {
+                let reset = PnCounterView::united(&row, &live, &entry.payload);
+                if live.iter().any(|live| live.payload == *reset.as_ref().unwrap_or(&entry.payload)) {
                     done.here += 1;
                 } else if let (Kind::TABLE, Ok(record)) = (row.kind(), StampedRecord::decode(&entry.payload))
                 {
@@ -272,10 +276,10 @@ async fn write(space: &Space, found: Found, mut before: Before<'_>, what: Salvag
                     } else {
                         &mut done.overtaken
                     }) += 1;
-                } else if live.iter().any(|live| live.timestamp() > entry.timestamp()) {
+                } else if reset.is_none() && live.iter().any(|live| live.timestamp() > entry.timestamp()) {
                     done.overtaken += 1;
                 } else {
-                    tx.put(row, entry.payload)?;
+                    tx.put(row, reset.unwrap_or(entry.payload))?;
                     done.written += 1;
                 }
             }

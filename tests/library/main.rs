@@ -29,6 +29,7 @@ mod relayed;
 mod removed;
 mod reopening;
 mod sagas;
+mod salvage;
 mod services;
 mod shelf;
 mod sleeping;
