@@ -53,7 +53,7 @@ pub struct Explained {
 pub struct Why {
     /// The map key, the set element, or the id of an item, job or log line. `None` for single-row objects.
     pub key: Option<Value>,
-    /// The role of a metadata row: `place`, `state`, `reset` or `once`. Each row of a text is a `part`.
+    /// The role of a metadata row: `place`, `state`, `reset`, `once` or `transfer`. Each row of a text is a `part`.
     /// `None` for another data row.
     pub part: Option<&'static str>,
     /// The current entries. The first one wins, and the others are concurrent with it. Empty if the row was removed.
@@ -220,12 +220,14 @@ impl Space {
     }
 }
 
-/// Returns one device's total in a counter.
+/// Returns the amount in a row of a counter.
 fn counted(row: &RowKey, entry: &Entry) -> Option<Value> {
-    if row.kind() != Kind::PN_COUNTER || row.element().len() != size_of::<ReplicaId>() {
-        return None;
-    }
-    let (up, down) = codec::decode::<(u64, u64)>(&entry.payload).ok()?;
+    let (up, down): (u64, u64) = match (row.kind(), part(row)) {
+        (_, Some("once")) => return codec::decode(&entry.payload).ok().map(Value::Int),
+        (Kind::G_COUNTER, _) | (_, Some("transfer")) => (codec::decode(&entry.payload).ok()?, 0),
+        (Kind::PN_COUNTER | Kind::BOUNDED_COUNTER, _) => codec::decode(&entry.payload).ok()?,
+        _ => return None,
+    };
     i64::try_from(i128::from(up) - i128::from(down)).ok().map(Value::Int)
 }
 
@@ -238,6 +240,7 @@ fn part(row: &RowKey) -> Option<&'static str> {
         Kind::QUEUE if JobId::of(row).is_some_and(|(_, is_state)| is_state) => Some("state"),
         Kind::PN_COUNTER if element.len() == size_of::<ReplicaId>() + 1 => Some("reset"),
         Kind::PN_COUNTER if element.len() > size_of::<ReplicaId>() + 1 => Some("once"),
+        Kind::BOUNDED_COUNTER if element.len() == 2 * size_of::<ReplicaId>() => Some("transfer"),
         _ => None,
     }
 }

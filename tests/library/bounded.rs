@@ -157,3 +157,30 @@ async fn salvage_keeps_decrements_and_drops_unsynced_transfers() {
     cy.close().await.expect("closed");
     bo.close().await.expect("closed");
 }
+
+/// Regression: `explain` showed `true` for every row of a counter, except for the totals of a plain one.
+#[tokio::test]
+async fn explain_shows_the_amount_in_each_row_of_a_counter() -> rejoin::Result<()> {
+    let (_node, board) = crate::alone().await?;
+    let (stock, likes) = (board.bounded_counter("stock"), board.counter("likes"));
+    stock.increment(9).await?;
+    stock.decrement(2).await?;
+    stock.transfer(&rejoin::core::ReplicaId::from_u128(1), 3).await?;
+    likes.add(5).await?;
+    likes.reset().await?;
+    likes.add(1).await?;
+    board.batch(|batch| batch.once("k").map(|_| batch.add(&likes, -2))).await?;
+    board.batch(|batch| Ok(rejoin::core::crdt::GCounterView::at("visits")?.add(batch.rows(), 4)?)).await?;
+    for (path, expected) in [
+        ("stock", &[(None, 7), (Some("transfer"), 3)][..]),
+        ("likes", &[(None, 6), (Some("once"), -2), (Some("reset"), 5)]),
+        ("visits", &[(None, 4)]),
+    ] {
+        let rows = board.explain(path, None, 9)?.remove(0).rows;
+        let mut rows =
+            Vec::from_iter(rows.iter().map(|row| (row.part, row.live[0].value.as_i64().unwrap_or(0))));
+        rows.sort_unstable();
+        assert_eq!(rows, expected);
+    }
+    Ok(())
+}
