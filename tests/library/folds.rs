@@ -3,7 +3,7 @@
 use rejoin::core::crdt::Place;
 use rejoin::{Checkpoints, Grant, Line, Node};
 
-use crate::equal;
+use crate::{alone, equal};
 
 /// An order-dependent step, so a missed or misplaced entry changes the result.
 fn step(sum: u64, line: Line<u64>) -> u64 {
@@ -130,4 +130,24 @@ async fn trimmed_entries_that_are_restored_count_once() {
     assert_eq!((log.len().expect("read"), log.fold_on(&mut balance, sum).expect("read")), (2, 70));
     log.append(5).await.expect("kept");
     assert_eq!(log.fold_on(&mut balance, sum).expect("read"), 75);
+}
+
+#[tokio::test]
+async fn checkpoints_stay_few_and_an_unreadable_entry_leaves_them_unchanged() -> rejoin::Result<()> {
+    let (_node, board) = alone().await?;
+    let (log, mut kept) = (board.log::<u64>("log"), Checkpoints::new(7));
+    let mut sizes = Vec::new();
+    for value in 0..200 {
+        log.append(value).await?;
+        check(&log, &mut kept);
+        sizes.push(serde_json::to_vec(&kept).expect("JSON").len());
+    }
+    assert!(sizes[199] < 2 * sizes[23], "{sizes:?}");
+
+    let before = kept.clone();
+    log.append(200).await?;
+    board.log::<String>("log").append("words".into()).await?;
+    assert!(log.fold_on(&mut kept, step).is_err());
+    assert_eq!(kept, before);
+    Ok(())
 }

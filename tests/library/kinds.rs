@@ -1,5 +1,6 @@
 //! Two kinds of object at one path. A local write of the wrong kind fails, and kinds created concurrently both survive.
 
+use rejoin::core::crdt::GCounterView;
 use rejoin::core::row::Kind;
 use rejoin::{Error, Grant};
 
@@ -45,4 +46,23 @@ async fn a_wrong_kind_fails_locally_and_concurrent_kinds_both_survive() {
     }
     ada.close().await.expect("closed");
     bo.close().await.expect("closed");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_adds_what_each_kind_of_counter_has_gained() -> rejoin::Result<()> {
+    let (node, board) = crate::alone().await?;
+    let (other, visits) = (node.create("other").await?, GCounterView::at("visits")?);
+    board.bounded_counter("stock").increment(100).await?;
+    other.bounded_counter("stock").increment(9).await?;
+    for (visited, taken, expected) in [(3, 0, (3, 109)), (0, 0, (3, 109)), (1, 4, (4, 105))] {
+        other.batch(|batch| Ok(visits.add(batch.rows(), visited)?)).await?;
+        other.bounded_counter("stock").decrement(taken).await?;
+        board.merge_from(&other, rejoin::Run::Write).await?;
+        assert_eq!(
+            (board.read(|rows| visits.value(rows))?, board.bounded_counter("stock").value()?),
+            expected
+        );
+    }
+    assert_eq!(board.merge_from(&board, rejoin::Run::Write).await?, [], "a space is not added to itself");
+    Ok(())
 }

@@ -234,3 +234,22 @@ async fn a_held_job_follows_the_retry_policy_of_its_worker() -> rejoin::Result<(
     assert_eq!(queue.get(&id)?.map(|job| job.stage), Some(Stage::Dead));
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_kills_each_worker_becomes_a_dead_letter() -> rejoin::Result<()> {
+    let (_node, office) = crate::alone().await?;
+    let queue = office.queue::<u32>("jobs");
+    let mut worker = queue.worker()?.lease(MOMENT).tries(2);
+    queue.push(1).await?;
+    for tries in 1..=2 {
+        assert_eq!(worker.next().await?.expect("the job").tries, tries);
+    }
+    let is_buried =
+        crate::until("the job is buried", || queue.dead_letters().is_ok_and(|dead| dead.len() == 1));
+    tokio::select! {
+        () = is_buried => {}
+        job = worker.next() => panic!("a third attempt: {:?}", job?.map(|job| job.tries)),
+    }
+    assert!(queue.dead_letters()?[0].trouble.as_ref().is_some_and(|why| why.contains("begun 2 times")));
+    Ok(())
+}

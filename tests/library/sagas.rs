@@ -162,3 +162,39 @@ async fn a_stuck_saga_is_resumed_or_closed() -> rejoin::Result<()> {
     assert_eq!((trips.state("second")?, attempts.load(Ordering::Relaxed)), (Some(SagaState::Closed), 6));
     Ok(())
 }
+
+/// Starts a runner whose step and compensation never return, and stops it inside one of them, like a crash.
+async fn crash_within(space: &Space, step: &str) -> &'static str {
+    let (began, mut calls) = tokio::sync::mpsc::unbounded_channel();
+    let hang = |what| {
+        let began = began.clone();
+        move |_| {
+            began.send(what).expect("the test waits");
+            std::future::pending::<Result<(), Trouble>>()
+        }
+    };
+    let runner = space.sagas::<String>("trips").runner().tries(1).lease(Duration::from_millis(50));
+    tokio::select! {
+        ended = runner.step(step, hang("step"), hang("compensation")).run(1) => panic!("{ended:?}"),
+        call = calls.recv() => call.expect("the sender lives"),
+        () = until("a call, or a stuck saga", || matches!(state(space), SagaState::Stuck(_))) => "stuck",
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_step_that_crashes_its_app_is_compensated_and_a_crashing_compensation_is_stuck()
+-> rejoin::Result<()> {
+    for (last, why) in [("seat", "seat: begun 1 times"), ("room", "knows no step seat")] {
+        let (_node, office) = alone().await?;
+        office.sagas::<String>("trips").start("trip", "Ada".into()).await?;
+        for (step, call) in [("seat", "step"), ("seat", "compensation"), (last, "stuck")] {
+            assert_eq!(crash_within(&office, step).await, call);
+        }
+        assert!(
+            matches!(state(&office), SagaState::Stuck(found) if found.contains(why)),
+            "{:?}",
+            state(&office)
+        );
+    }
+    Ok(())
+}

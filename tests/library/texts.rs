@@ -1,6 +1,6 @@
 //! Texts through the library: editors, undo, failed and large writes.
 
-use rejoin::{Error, Grant, Result, Space, TextEdit, Unit};
+use rejoin::{Error, Grant, Result, Space, TextEdit, Unit, Value};
 use rejoin_core::planted::TextRule;
 
 use crate::{alone, equal, folder, node, refused};
@@ -182,5 +182,28 @@ fn a_revoked_compaction_of_a_large_text_loses_no_letter() -> Result<()> {
     assert!(revoked_edits_leave_the_text_whole()?);
     let without = TextRule::CompactionIsRestorable.without(revoked_edits_leave_the_text_whole);
     assert!(!without.expect("no panic")?, "the test is too weak for its fault");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_block_formats_only_its_paragraph_and_cursors_keep_their_side() -> Result<()> {
+    let (_node, board) = alone().await?;
+    let (note, quote) = (board.text("note"), Value::from("quote"));
+    assert!(!note.exists()?);
+    note.push("één\ntwo").await?;
+    // The line break is in a later piece than the position.
+    note.insert(1, "-").await?;
+    note.set_block(0, &quote).await?;
+    note.set_block(6, &Value::Null).await?;
+    note.embed(5, &"cat".into()).await?;
+    let spans = note.spans()?.into_iter().map(|span| (span.text, span.marks.into_keys().collect::<String>()));
+    let expected = [("é-én", ""), ("\n", "block"), ("\u{fffc}", "embed"), ("two", "")];
+    assert_eq!(Vec::from_iter(spans), expected.map(|(text, mark)| (text.to_owned(), mark.to_owned())));
+
+    let cursors = [note.cursor_after(2)?, note.cursor(2)?];
+    note.insert(2, "new").await?;
+    assert_eq!([note.position(&cursors[0])?, note.position(&cursors[1])?], [2, 5]);
+    note.set("").await?;
+    assert!(note.exists()? && note.is_empty()?);
     Ok(())
 }

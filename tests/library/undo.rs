@@ -82,3 +82,28 @@ async fn undo_does_not_revert_a_put_in_a_document() {
         assert_eq!(plan.get::<String>(path).expect("read").as_deref(), Some(name));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undoing_a_reset_keeps_two_earlier_concurrent_resets() -> rejoin::Result<()> {
+    let (home, away) = (folder(), folder());
+    let (ada, bo) = (node(&home).await, node(&away).await);
+    let board = ada.create("board").await?;
+    let copy = bo.join(&board.ticket(Grant::Write).await?).await?;
+    let likes = board.counter("likes");
+    likes.add(5).confirmed(1, PATIENCE).await?;
+    bo.pause().await?;
+    likes.add(2).await?;
+    likes.reset().await?;
+    // This reset is the newer one, and has seen less.
+    tokio::time::sleep(std::time::Duration::from_millis(2)).await;
+    copy.counter("likes").reset().await?;
+    bo.resume().await?;
+    equal(&board, &copy).await;
+
+    board.keep_undo(9).await?;
+    likes.add(30).await?;
+    likes.reset().await?;
+    board.undo().await?;
+    assert_eq!(likes.get()?, 30);
+    Ok(())
+}

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 
 use serde_json::Value;
 
-use crate::support::{Home, PATIENCE, Process, wait_for};
+use crate::support::{Home, PATIENCE, Pair, Process, wait_for};
 
 /// Returns one check of `doctor`, and whether any check failed.
 fn said(home: &Home, check: &str) -> (Value, bool) {
@@ -92,4 +92,24 @@ fn peers_that_do_not_answer_are_reported() {
     assert!(!wrong && told["found"].as_str().expect("words").contains("1 of 1 known"), "{told}");
     serving.stop();
     is_wrong(&bo, "peers", "none of 1 known", "`rejoin serve` there");
+}
+
+#[test]
+fn a_file_that_was_set_aside_is_reported_until_it_is_deleted() {
+    let home = Home::with_space("board");
+    std::fs::write(home.file(), "no store at all").expect("written");
+    assert!(home.line("status").out.contains("cannot be used"));
+    home.serve(&[]).process.kill();
+    is_wrong(&home, "set aside", "quarantine", "`rejoin salvage FILE`");
+    std::fs::remove_dir_all(home.data().join("quarantine")).expect("removed");
+    home.line("doctor").fine();
+}
+
+#[test]
+fn a_key_that_two_devices_used_for_different_acts_is_reported() {
+    let pair @ Pair { ada, bo, .. } = &Pair::open();
+    ada.ask("counter add board/n 1 --once k");
+    bo.ask("counter add board/n 2 --once k");
+    pair.meet();
+    is_wrong(ada, "once", "1 act lost in board", "`rejoin lost board`");
 }

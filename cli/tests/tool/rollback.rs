@@ -254,6 +254,7 @@ fn comes_back(home: &Home, other: &Home, damaged: &[u8], lost: usize) {
     assert_eq!(event["unsynced"], 11, "ten rows and an addition: {event}");
     assert!(fs::read(&aside).expect("read")[320..] == damaged[320..], "nothing of it is gone");
     assert_eq!(home.json(&["status"])["quarantined"], json!([aside]));
+    assert!(home.line("status").fine().contains(&format!("run `rejoin salvage {aside}`")));
     home.refused(&["salvage", &aside], 1, "let it sync first");
 
     let also_serving = other.serve(&["--peer", &serving.address]);

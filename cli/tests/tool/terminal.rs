@@ -1,7 +1,7 @@
 //! Output that only a terminal gets: tables that fit its width, colours, and progress of long commands.
 
 use std::fs::File;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::os::unix::ffi::OsStringExt;
 use std::process::{Command, Stdio};
 use std::sync::mpsc::sync_channel;
@@ -13,7 +13,12 @@ use rustix::termios::{Winsize, tcsetwinsize};
 use crate::support::{Home, PATIENCE, Pair, rows};
 
 /// Runs a command on its own pseudo-terminal and returns the output.
-fn shown(mut command: Command, columns: u16) -> String {
+fn shown(command: Command, columns: u16) -> String {
+    answered(command, columns, None)
+}
+
+/// The same, with the terminal as its input if something is `typed` there.
+fn answered(mut command: Command, columns: u16, typed: Option<&str>) -> String {
     let terminal = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a terminal");
     grantpt(&terminal).expect("ours");
     unlockpt(&terminal).expect("ours");
@@ -25,6 +30,11 @@ fn shown(mut command: Command, columns: u16) -> String {
         .expect("its other end");
     let size = Winsize { ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     tcsetwinsize(&end, size).expect("it takes a size");
+    let mut terminal = File::from(terminal);
+    if let Some(typed) = typed {
+        command.stdin(end.try_clone().expect("a handle for the input"));
+        terminal.write_all(typed.as_bytes()).expect("typed");
+    }
     command.stdout(Stdio::from(end.try_clone().expect("a second handle"))).stderr(Stdio::from(end));
     for name in ["NO_COLOR", "CLICOLOR", "CLICOLOR_FORCE"] {
         if !command.get_envs().any(|(set, _)| set == name) {
@@ -36,7 +46,7 @@ fn shown(mut command: Command, columns: u16) -> String {
     drop(command);
     let (say, all) = sync_channel(1);
     thread::spawn(move || {
-        let (mut terminal, mut bytes) = (File::from(terminal), Vec::new());
+        let mut bytes = Vec::new();
         // A closed terminal reports an error instead of end of file.
         let _ = terminal.read_to_end(&mut bytes);
         let _ = say.send(String::from_utf8_lossy(&bytes).replace("\r\n", "\n"));
@@ -160,4 +170,20 @@ fn a_diff_lists_what_a_peer_lacks_without_escape_sequences() {
     let peers = shown(ada.command(&["peers", "--color", "never"]), 120);
     let rows: Vec<Vec<&str>> = peers.lines().map(|line| line.split_whitespace().take(2).collect()).collect();
     assert_eq!(rows, [["space", "peer"], ["board", "bo"]], "{peers}");
+}
+
+#[test]
+fn adopt_asks_before_it_deletes_rows() {
+    let pair @ Pair { ada, bo, .. } = &Pair::closed();
+    ada.ask("map put board/m k 1");
+    let token = ada.line("token board").fine();
+    pair.meet().fine();
+    bo.ask("map rm board/m k");
+    pair.meet().fine();
+    ada.ask(&format!("revoke board bo --as-of {}", token.trim()));
+    for (typed, rows) in [("\n", "k\t1\n"), ("no\n", "k\t1\n"), (" Yes\n", "")] {
+        let text = answered(ada.command(&["adopt", "board", "bo"]), 80, Some(typed));
+        assert!(text.contains("deletes 1") && text.contains("Continue? [y/N]"), "{text}");
+        assert_eq!(ada.line("map ls board/m").out, rows, "{text}");
+    }
 }

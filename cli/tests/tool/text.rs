@@ -138,6 +138,13 @@ fn an_export_a_merge_and_a_restore_keep_text_and_marks() {
 }
 
 #[test]
+fn only_html_escapes_the_text_and_shows_its_marks() {
+    let home = marked();
+    assert_eq!(get(&home, "board/note --format plain"), "Grüße,👩<b>");
+    assert_eq!(get(&home, "board/note --format html").trim(), "<p><strong>Grüße</strong>,👩&lt;b&gt;</p>");
+}
+
+#[test]
 fn reports_name_a_text_without_showing_its_rows() {
     let home = marked();
     assert_eq!(home.ask("ls board")[0]["kind"], "text");

@@ -353,3 +353,60 @@ fn no_flipped_bit_of_a_first_frame_opens_a_stream() {
     let heard = ada.with(|here| gate.receive(here, &frame));
     assert_eq!(heard, [Step::Refuse(Refusal::Misbehaved)], "the frame is reflected to its sender");
 }
+
+/// Returns the frame that a gate sends in answer to `frame`.
+fn answer(end: &mut End, gate: &mut Gate, frame: &[u8]) -> Vec<u8> {
+    let sent = end.with(|here| gate.receive(here, frame)).into_iter().find_map(|step| match step {
+        Step::Send(frame) | Step::Welcome(frame) => Some(frame),
+        _ => None,
+    });
+    sent.expect("an answer")
+}
+
+fn gates() -> [Gate; 2] {
+    [(boundary::Role::Initiator, [&[1][..], &[2]]), (boundary::Role::Responder, [&[2], &[1]])]
+        .map(|(role, ends)| Gate::new(role, ends, [5; 8], None))
+}
+
+#[test]
+fn a_stranger_gets_no_records_whatever_it_asks() {
+    // `Ask`, then `Have`, `Give` and `Publish` without content.
+    const REQUESTS: [&[u8]; 4] = [&[0xff, 2], &[0xff, 4, 0], &[0xff, 5, 0, 0], &[0xff, 7, 0]];
+    let (mut ada, mut stranger) = (End::new(OWNER, &begun()), End::new(8, &begun()));
+    for request in REQUESTS {
+        let [mut from, mut to] = gates();
+        let unnamed = ada.with(|here| gates()[1].receive(here, request));
+        assert_eq!(unnamed, [Step::Refuse(Refusal::Misbehaved)], "{request:?}");
+        answer(&mut ada, &mut to, &stranger.with(|here| from.open(here)));
+        // A proven device may ask for the chain, because it must check this device too.
+        if request != REQUESTS[0] {
+            assert_eq!(ada.with(|here| to.receive(here, request)), [Step::Refuse(Refusal::Stranger)]);
+        }
+    }
+}
+
+#[test]
+fn an_invitation_is_not_redeemed_without_its_secret() {
+    let mut ada = End::new(OWNER, &begun());
+    ada.members.invite(key(40), Role::Write, HOUR, &device(OWNER)).expect("the owner may");
+    let mut thief = End { invitation: Some([41; 32]), ..End::new(8, &Members::none(ada.members.space())) };
+    let [mut from, mut to] = gates();
+    // Every member knows the public key of an invitation.
+    let mut open = thief.with(|here| from.open(here));
+    let at = open.windows(32).position(|bytes| bytes == key(41).0).expect("the frame names the invitation");
+    open[at..at + 32].copy_from_slice(&key(40).0);
+    assert_eq!(ada.with(|here| to.receive(here, &open)), [Step::Refuse(Refusal::Misbehaved)]);
+    assert_eq!(ada.members.role(&key(8)), None);
+}
+
+#[test]
+fn a_welcome_is_refused_by_a_device_that_has_no_invitation() {
+    let mut ada = End::new(OWNER, &begun());
+    ada.members.invite(key(40), Role::Write, HOUR, &device(OWNER)).expect("the owner may");
+    let mut cy = End { invitation: Some([40; 32]), ..End::new(5, &Members::none(ada.members.space())) };
+    let [mut from, mut to] = gates();
+    let welcome = answer(&mut ada, &mut to, &cy.with(|here| from.open(here)));
+    cy.invitation = None;
+    assert_eq!(cy.with(|here| from.receive(here, &welcome)), [Step::Refuse(Refusal::Misbehaved)]);
+    assert!(cy.members.is_empty());
+}
