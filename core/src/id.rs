@@ -33,6 +33,7 @@ pub(crate) mod domain {
     #[cfg(feature = "document")]
     pub(crate) const DOCUMENT_CONTAINER: &[u8] = b"rejoin/1/document-container";
     pub(crate) const TEXT_SESSION: &[u8] = b"rejoin/1/text-session";
+    pub(crate) const TEXT_PAGE: &[u8] = b"rejoin/1/text-page";
     pub(crate) const TEXT_RUN: &[u8] = b"rejoin/1/text-run";
     pub(crate) const VALUE: &[u8] = b"rejoin/1/value";
     pub(crate) const FEED: &[u8] = b"rejoin/1/feed";

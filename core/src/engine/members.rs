@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 
 use crate::boundary::{Now, Output, Reason, SessionId};
+use crate::crdt::text::without_deletions;
 use crate::engine::machine::Engine;
 use crate::id::{DeviceKey, Dot};
 use crate::replica::WriteError;
@@ -45,7 +46,7 @@ impl<S: Store> Engine<S> {
     ) -> Result<(usize, Option<Dot>), WriteError> {
         self.tell_time(now);
         self.health()?;
-        self.space.adopt_writes(device, deletes)
+        self.space.adopt_writes(device, if deletes { Ok } else { without_deletions })
     }
 
     /// The rows that [`Self::adopt`] would write, each with whether it would be deleted.

@@ -11,7 +11,7 @@ use crate::gather::gather;
 use crate::id::{DeviceKey, Dot};
 use crate::limits::{DELTA_BYTES, DELTA_PUTS};
 use crate::replica::{Space, WriteError};
-use crate::row::{Entry, Kind, Named, Payload, RowKey, StampedRecord, WriteRows as _};
+use crate::row::{DataError, Entry, Kind, Named, Payload, RowKey, StampedRecord, WriteRows as _};
 use crate::state::log;
 use crate::state::own_id::Rename;
 use crate::state::published::Overwritten;
@@ -22,10 +22,13 @@ use crate::store::{Store, StoreError};
 /// The time and the payload of the last write into each row. `None` for a removal.
 type LastWrites = BTreeMap<RowKey, (Timestamp, Option<Payload>)>;
 
+/// Rows in their order, each with its new payload. `None` for a removal.
+type Changes = Vec<(RowKey, Option<Payload>)>;
+
 /// Revoked deltas, and the changes of rows that would repeat them.
 pub(super) struct RevokedWrites {
     records: Vec<LogRecord>,
-    changes: Vec<(RowKey, Option<Payload>)>,
+    changes: Changes,
     /// Amounts of counters that must not count again: those that were written again before, and those that a revoked reset has seen.
     spent: Vec<(RowKey, Payload)>,
 }
@@ -47,11 +50,11 @@ impl<S: Store> Space<S> {
         ends
     }
 
-    /// Writes a device's revoked changes again, as far as the log has them. Returns the number of rows and the last dot.
+    /// Writes the selected revoked changes of a device again, as far as the log has them. Returns the number of rows and the last dot.
     pub(crate) fn adopt_writes(
         &mut self,
         of: &DeviceKey,
-        deletes: bool,
+        select: fn(Changes) -> Result<Changes, DataError>,
     ) -> Result<(usize, Option<Dot>), WriteError> {
         if !self.permissions.may_write() {
             return Err(WriteError::NotAllowed);
@@ -65,7 +68,7 @@ impl<S: Store> Space<S> {
         let mut rows = 0;
         for end in self.ends_of(of) {
             let mut writes = self.revoked_writes(end, Vec::new())?;
-            writes.changes.retain(|(_, payload)| deletes || payload.is_some());
+            writes.changes = select(writes.changes)?;
             rows += writes.changes.len();
             // Writing again takes a new id, which ends the undo history.
             if !writes.changes.is_empty() {
@@ -162,7 +165,7 @@ impl<S: Store> Space<S> {
     }
 
     /// Writes rows in as many transactions as they need.
-    fn write_in_parts(&mut self, changes: Vec<(RowKey, Option<Payload>)>) -> Result<(), StoreError> {
+    fn write_in_parts(&mut self, changes: Changes) -> Result<(), StoreError> {
         let mut changes = changes.into_iter().peekable();
         while changes.peek().is_some() {
             let written =

@@ -166,6 +166,11 @@ impl Output<'_> {
     }
 }
 
+/// The pages that state a sum.
+pub(super) fn pages(paths: &Paths, facts: Facts<'_>) -> Vec<Encoded> {
+    encode(paths, facts, &[]).pages.finish()
+}
+
 /// Writes a sum in the order of its ids.
 fn encode<'a>(paths: &Paths, facts: Facts<'_>, kept: &'a [Range<Id>]) -> Output<'a> {
     let mut output = Output { pages: RowWriter::default(), notes: RowWriter::default(), kept };

@@ -12,6 +12,7 @@
 //! |---|---|
 //! | 0, session, number | a mark |
 //! | 1, session, number | a *page*: the letters and gaps of a range of ids |
+//! | 1, 16 bytes of its hash | a page that was adopted without deletions |
 //! | 2, session, number | a *note*: the same for a few recent edits |
 //!
 //! | file | job |
@@ -22,6 +23,7 @@
 //! | `marks` | anchors and marks |
 //! | `keys` | consecutive keys as one edit |
 //! | `loaded`, `write`, `set`, `compact`, `format`, `undo` | a [`LoadedText`]: it follows the rows, and writes them |
+//! | `adopt` | the insertions of a removed member, without its deletions |
 //!
 //! Concurrent cases:
 //! * *Insertions at one place*: both apply, and the consecutive letters of one device stay together.
@@ -32,6 +34,7 @@
 //! Sources: Weidner, Kleppmann, The art of the Fugue (arXiv 2305.00583), for interleaving; Litt, Lim, Kleppmann, van Hardenberg, Peritext
 //! (CSCW 2022), for marks; Myers, An O(ND) difference algorithm (Algorithmica 1, 1986).
 
+mod adopt;
 mod codec;
 mod compact;
 mod diff;
@@ -59,6 +62,7 @@ use core::ops::Range;
 use super::{Standalone, view::view};
 use crate::row::{DataError, ReadRows};
 
+pub(crate) use adopt::without_deletions;
 pub use format::{BLOCK, EMBED, OBJECT};
 pub use letters::TextEdit;
 pub use loaded::{LoadedText, TextChanges};

@@ -1,11 +1,13 @@
-//! Tests that revoked changes of a counter count as before when they are written again.
+//! Tests of counters and texts whose revoked changes are written again.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
+use alloc::string::ToString;
 
 use super::closed::member;
 use super::*;
-use crate::crdt::{OnceKey, PnCounterView};
+use crate::crdt::text::{LoadedText, Unit};
+use crate::crdt::{OnceKey, PnCounterView, TextView};
 use crate::id::RecordId;
 
 const ADMIN: usize = 0;
@@ -51,24 +53,32 @@ fn apply(pair: &mut Pair, millis: u64, changes: impl Iterator<Item = (usize, Cha
     pair.save();
 }
 
-/// Two devices that have both counted, and a function that revokes all later changes of one of them.
-///
-/// The function takes the grant of the engine's device: 1 is the admin's, and 3 admits the removed device again.
-fn begun() -> (Pair, impl Fn(&mut Engine<MemoryStore>, Option<u8>)) {
-    let mut pair = Pair::new([1, 2].map(|number| member(number, 1 << 24, &[1, 2])));
+fn members() -> Pair {
+    Pair::new([1, 2].map(|number| member(number, 1 << 24, &[1, 2])))
+}
+
+/// Two devices that have both counted.
+fn begun() -> Pair {
+    let mut pair = members();
     for device in [ADMIN, REMOVED] {
         apply(&mut pair, 0, core::iter::repeat_n((device, Change::Add(10_000)), 512));
     }
     pair.meet(1, |_, _| {});
+    pair
+}
+
+/// A function that revokes all later changes of the removed device.
+///
+/// It takes the grant of the engine's device: 1 is the admin's, and 3 admits the removed device again.
+fn revoker(pair: &Pair) -> impl Fn(&mut Engine<MemoryStore>, Option<u8>) + use<> {
     let ends = BTreeMap::from_iter(pair.engines[REMOVED].version_vector().iter());
-    let revoke = move |engine: &mut Engine<MemoryStore>, own: Option<u8>| {
+    move |engine: &mut Engine<MemoryStore>, own: Option<u8>| {
         let [admin, removed] = [1, 2].map(|number| Ed25519::from_seed([number; 32]).device());
         let grant = |number| RecordId([number; 32]);
         let grants = [(1, admin, None), (2, removed, Some(ends.clone())), (3, removed, None)];
         let grants = grants.map(|(number, device, ends)| ((grant(number).tag(), device), ends)).into();
         engine.admit(Writers { own: own.map(grant), grants, removals: [1; 32], quotas: Vec::new() });
-    };
-    (pair, revoke)
+    }
 }
 
 fn adopt(pair: &mut Pair) {
@@ -86,7 +96,8 @@ fn counted(engine: &Engine<MemoryStore>) -> Vec<i64> {
 fn counters_keep_their_values_after_all_short_histories() {
     // Bit n says whether the devices sync after step n.
     for (syncs, writer) in (4..8).flat_map(|syncs| [(syncs, ADMIN), (syncs, REMOVED)]) {
-        let ((mut pair, revoke), histories) = (begun(), histories());
+        let (mut pair, histories) = (begun(), histories());
+        let revoke = revoker(&pair);
         for (step, number) in (0..3).zip(1..) {
             apply(&mut pair, number, histories.iter().map(|history| history[step]));
             if syncs & 1 << step != 0 {
@@ -108,7 +119,8 @@ fn counters_keep_their_values_after_all_short_histories() {
 /// Regression: an uninformed member can forward more revoked changes later. Adopting those added the first amount again.
 #[test]
 fn a_second_adoption_adds_only_what_has_arrived_since() {
-    let (mut pair, revoke) = begun();
+    let mut pair = begun();
+    let revoke = revoker(&pair);
     apply(&mut pair, 1, [(REMOVED, Change::Add(5))].into_iter());
     pair.meet(2, |_, _| {});
     apply(&mut pair, 2, [(REMOVED, Change::Add(2))].into_iter());
@@ -121,4 +133,42 @@ fn a_second_adoption_adds_only_what_has_arrived_since() {
     assert_eq!(counted(&pair.engines[ADMIN])[0], 20_005, "the new change is revoked too");
     adopt(&mut pair);
     assert_eq!(counted(&pair.engines[ADMIN])[0], 20_007);
+}
+
+/// Regression: the rows of a text state deletions too, so adopting them deleted letters that the user wanted to keep.
+#[test]
+fn adopting_without_deletions_keeps_the_letters_of_a_text() {
+    let view = TextView::at("note").unwrap();
+    let edit = |pair: &mut Pair, device: usize, loaded: &mut LoadedText, range, text| {
+        pair.engines[device].write(NOW, |tx| loaded.replace(tx, Unit::Bytes, range, text)).unwrap();
+        pair.save();
+    };
+    let load = |pair: &Pair, device: usize| view.load(&pair.engines[device].reader()).unwrap();
+    for compacts in [false, true] {
+        let mut pair = members();
+        let mut ours = load(&pair, ADMIN);
+        edit(&mut pair, ADMIN, &mut ours, 0..0, "one two three");
+        pair.meet(1, |_, _| {});
+        let mut theirs = load(&pair, REMOVED);
+        // These edits stay valid. The later ones rewrite the same note.
+        edit(&mut pair, REMOVED, &mut theirs, 0..3, "ONE");
+        let revoke = revoker(&pair);
+        for (range, text) in [(0..8, ""), (5..5, " four fivr"), (14..15, "e")] {
+            edit(&mut pair, REMOVED, &mut theirs, range, text);
+        }
+        if compacts {
+            pair.engines[REMOVED].write(NOW, |tx| theirs.compact(tx)).unwrap();
+        }
+        pair.meet(2, |_, _| {});
+        assert_eq!(load(&pair, ADMIN).to_string(), "three four five");
+
+        revoke(&mut pair.engines[ADMIN], Some(1));
+        pair.engines[ADMIN].adopt_with(NOW, &Ed25519::from_seed([2; 32]).device(), false).unwrap();
+        let mut adopted = load(&pair, ADMIN);
+        pair.engines[ADMIN].write(NOW, |tx| adopted.compact(tx)).unwrap();
+        assert_eq!(
+            [adopted, load(&pair, ADMIN)].map(|text| text.to_string()),
+            ["ONE two three four five"; 2]
+        );
+    }
 }
