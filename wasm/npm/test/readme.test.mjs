@@ -4,7 +4,8 @@ import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { test } from "node:test";
 import { promisify } from "node:util";
 
-const run = promisify(execFile);
+// A sample that waits for ever would otherwise hold the file until its limit.
+const run = (file, words, options) => promisify(execFile)(file, words, { timeout: 120_000, ...options });
 
 /** A temporary folder in this package, so that programs find the package by its name. */
 async function scratch(t) {

@@ -1,10 +1,13 @@
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { test as unlimited } from "node:test";
 
 import { RejoinError, counter, list, log, map, open, register, set } from "rejoin";
 import { network } from "rejoin/testing";
 
 import { Source } from "../dist/readable.js";
+
+// In Node 20, `--test-timeout` limits only the whole file. A lost notification must fail its own test.
+const test = (name, run) => unlimited(name, { timeout: 120_000 }, run);
 
 const schema = {
   title: register("Untitled"),
