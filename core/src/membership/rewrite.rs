@@ -1,7 +1,7 @@
 //! Writes revoked changes again under a valid id: those of this device after it was admitted again, or those that the user
 //! adopts from a removed device.
 
-use alloc::collections::BTreeMap;
+use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::boundary::Now;
@@ -88,7 +88,7 @@ impl<S: Store> Space<S> {
             gather(live.into_iter().map(|(key, entry)| (key, (entry.timestamp(), Some(entry.payload)))));
         let (repeated, records): (Vec<_>, Vec<_>) =
             log::after(&self.overlay, end)?.into_iter().partition(|record| record.fate == Fate::Rewritten);
-        self.read_writes(&records, &mut last)?;
+        let replaced = self.read_writes(&records, &mut last)?;
         let (carry, mut earlier) = (self.own.carry, LastWrites::new());
         self.read_writes(&repeated, &mut earlier)?;
         let notes = last.iter().filter(|(key, _)| matches!(carry.named(key), Some((_, Named::Note))));
@@ -97,13 +97,17 @@ impl<S: Store> Space<S> {
         let mut changes = Vec::with_capacity(last.len());
         for (key, (time, payload)) in last {
             let row = self.overlay.row(&key)?;
+            let concurrent =
+                Vec::from_iter(row.iter().filter(|entry| !replaced.contains(&entry.dot)).cloned());
             if let (Kind::TABLE, Some(payload)) = (key.kind(), &payload) {
                 // A record keeps the fields that others have written, before or since.
                 let united = StampedRecord::decode(payload)
                     .ok()
                     .and_then(|record| record.added_to(&row)?.encode().ok());
                 changes.extend(united.map(|united| (key, Some(united))));
-            } else if let Some(united) = payload.as_ref().and_then(|other| carry.united(&key, &row, other)) {
+            } else if let Some(united) =
+                payload.as_ref().and_then(|other| carry.united(&key, &concurrent, other))
+            {
                 if row.iter().all(|entry| entry.payload != united) {
                     changes.push((key, Some(united)));
                 }
@@ -116,14 +120,18 @@ impl<S: Store> Space<S> {
         Ok(RevokedWrites { records, changes, spent })
     }
 
-    fn read_writes(&self, records: &[LogRecord], last: &mut LastWrites) -> Result<(), StoreError> {
+    /// Adds the writes of some deltas to `last`. Returns the live entries that they had replaced.
+    fn read_writes(&self, records: &[LogRecord], last: &mut LastWrites) -> Result<BTreeSet<Dot>, StoreError> {
+        let mut replaced = BTreeSet::new();
         let mut written: BTreeMap<Dot, RowKey> = BTreeMap::new();
         for delta in records.iter().map(|record| &record.delta) {
             for killed in delta.killed_ranges() {
                 let (from, to) = (*killed.start(), *killed.end());
                 let mut rows: Vec<RowKey> = written.range(killed).map(|(_, key)| key.clone()).collect();
                 for seq in self.overlay.live_within(&from.replica, from.seq, to.seq, usize::MAX)? {
-                    rows.extend(self.overlay.location(&Dot::new(from.replica, seq))?.map(|(_, key)| key));
+                    let dot = Dot::new(from.replica, seq);
+                    replaced.insert(dot);
+                    rows.extend(self.overlay.location(&dot)?.map(|(_, key)| key));
                 }
                 last.extend(
                     rows.into_iter()
@@ -136,7 +144,7 @@ impl<S: Store> Space<S> {
                 last.insert(key.clone(), (delta.timestamp(), Some(entry.payload)));
             }
         }
-        Ok(())
+        Ok(replaced)
     }
 
     /// Writes revoked changes again, under a new id of this device.

@@ -116,6 +116,22 @@ fn counters_keep_their_values_after_all_short_histories() {
     }
 }
 
+#[test]
+fn an_adopted_undo_replaces_the_reset_that_it_had_seen() {
+    let mut pair = begun();
+    pair.engines[REMOVED].keep_undo(9).unwrap();
+    for change in [Change::Reset, Change::Add(7), Change::Once(30), Change::Reset] {
+        apply(&mut pair, 0, [(REMOVED, change)].into_iter());
+    }
+    let revoke = revoker(&pair);
+    pair.engines[REMOVED].undo(NOW).unwrap();
+    pair.meet(2, |_, _| {});
+    revoke(&mut pair.engines[ADMIN], Some(1));
+    assert_eq!(counted(&pair.engines[ADMIN])[0], 0);
+    adopt(&mut pair);
+    assert_eq!(counted(&pair.engines[ADMIN])[0], 37);
+}
+
 /// Regression: an uninformed member can forward more revoked changes later. Adopting those added the first amount again.
 #[test]
 fn a_second_adoption_adds_only_what_has_arrived_since() {
