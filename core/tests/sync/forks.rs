@@ -1,6 +1,6 @@
 //! Two stores that write under one id: what happens to unpublished writes, and what a merge of published ones loses.
 
-use rejoin_core::crdt::{GCounterView, PnCounterView};
+use rejoin_core::crdt::{GCounterView, OnceKey, PnCounterView};
 use rejoin_core::engine::{Config, Event, Push};
 use rejoin_core::row::{Entry, WriteRows};
 use rejoin_core::store::MemoryStore;
@@ -207,5 +207,42 @@ fn a_peer_with_a_forked_history_confirms_no_local_write() {
         }
         hosts.settle();
         assert!(is_held(&hosts), "{log_bytes}: the peer confirms the write that it received");
+    }
+}
+
+/// Gives each sequence of three changes, by any of the three stores, a counter of its own. Returns their values after a sync.
+fn counters_after_all_short_histories(log_bytes: u64, is_forked: bool) -> Vec<i64> {
+    let counters =
+        Vec::from_iter((0..729).map(|number: usize| PnCounterView::at(&number.to_string()).unwrap()));
+    let mut hosts = copied(log_bytes, |a| {
+        a.write(|tx| counters.iter().try_for_each(|counter| counter.add(tx, 1_000_000)));
+    });
+    if !is_forked {
+        hosts.hosts[COPY] = Host::open(3, 0, config(log_bytes), MemoryStore::new());
+        meet(&mut hosts, COPY, PEER);
+    }
+    for place in [81, 9, 1] {
+        for (device, amount) in [(A, 1), (COPY, 10), (PEER, 100)] {
+            let mut own = counters.iter().enumerate().filter(|(number, _)| number / place % 9 / 3 == device);
+            hosts.hosts[device].write(|tx| {
+                own.try_for_each(|(number, counter)| match number / place % 3 {
+                    0 => counter.add(tx, amount),
+                    1 => counter.add_once(tx, &OnceKey::new("key"), 1000).map(drop),
+                    _ => counter.reset(tx),
+                })
+            });
+        }
+    }
+    meet_all(&mut hosts);
+    counters.iter().map(|counter| counter.value(&hosts.hosts[PEER].engine.reader()).unwrap()).collect()
+}
+
+#[test]
+fn counters_of_a_copied_store_equal_those_of_a_third_device() {
+    for log_bytes in [0, LARGE_LOG] {
+        let [forked, apart] =
+            [true, false].map(|is_forked| counters_after_all_short_histories(log_bytes, is_forked));
+        let wrong = Vec::from_iter((0..729).filter(|number| forked[*number] != apart[*number]));
+        assert!(wrong.is_empty(), "with a log of {log_bytes}: {wrong:?}");
     }
 }
