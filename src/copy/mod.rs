@@ -130,8 +130,13 @@ impl Copier {
 
 /// The entry that a row shows.
 fn shown<'a>(key: &RowKey, entries: &'a [Entry]) -> Option<&'a Entry> {
+    entries.iter().max_by_key(|entry| precedence(key, entry))
+}
+
+/// Orders the entries of a row. The last one is shown.
+pub(crate) fn precedence<'a>(key: &RowKey, entry: &'a Entry) -> impl Ord + use<'a> {
     // An enabled flag wins whatever its time, and true encodes after false.
-    entries.iter().max_by_key(|entry| ((key.kind() == Kind::FLAG).then(|| &entry.payload[..]), entry.rank()))
+    ((key.kind() == Kind::FLAG).then(|| &entry.payload[..]), entry.rank())
 }
 
 /// Whether a path holds settings of the space itself, such as its voters.

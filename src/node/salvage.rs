@@ -9,12 +9,13 @@
 //!
 //! | row | what is written |
 //! |---|---|
-//! | counter | this device's unsynced amount is added again, because totals under an old id would be ignored |
-//! | reset of a counter | its union with the resets of other devices, whatever their times |
+//! | counter | each unsynced amount is added again, because totals under an old id would be ignored |
+//! | reset of a counter | its union with concurrent resets, whatever their times |
 //! | bounded counter | the same, without checking rights; unsynced transfers of rights stay with the old id |
 //! | any other | the payload, unless the current value is newer or equal |
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -24,10 +25,11 @@ use rejoin_core::identity::{Ed25519, Identity};
 use rejoin_core::remains::{Authors, visit_intact};
 use rejoin_core::row::{DataError, Entry, Kind, Object, ReadRows, RowKey, StampedRecord, WriteRows};
 use rejoin_core::store::{Store, Table};
-use rejoin_core::{Dot, ReplicaId, SpaceId, codec};
+use rejoin_core::{DeviceKey, Dot, ReplicaId, SpaceId, codec};
 use rejoin_net::store::Remains;
 
 use super::Node;
+use crate::copy::precedence;
 use crate::place::fact;
 use crate::tasks::blocking;
 use crate::{Error, Result, Space};
@@ -69,10 +71,32 @@ pub struct Salvaged {
 /// The entries of a file that the space is missing.
 #[derive(Default)]
 struct Found {
-    rows: BTreeMap<RowKey, Entry>,
-    /// (path, kind, replica id) -> the totals of that replica, and the part that resets had seen.
-    counters: BTreeMap<(String, Kind, ReplicaId), Totals>,
+    rows: Vec<(RowKey, Entry)>,
+    counters: Counters,
     counts: Salvaged,
+}
+
+/// (path, kind, replica id) -> the totals of that replica, and the part that resets had seen.
+type Counters = BTreeMap<(String, Kind, ReplicaId), Totals>;
+
+/// What the damaged store knew of its authors, and of the entries that are live in the space.
+struct Knowledge {
+    authors: Authors,
+    device: DeviceKey,
+    /// The entries of counters that are live in both.
+    shared: BTreeSet<Dot>,
+}
+
+impl Knowledge {
+    fn is_own(&self, replica: &ReplicaId) -> bool {
+        self.authors.is_own(replica, &self.device)
+    }
+
+    /// Whether the store had received an entry of a counter, and no longer held it.
+    fn has_replaced(&self, dot: &Dot) -> bool {
+        let was_received = self.authors.known.get(&dot.replica).is_some_and(|(_, seq)| dot.seq <= *seq);
+        was_received && !self.shared.contains(dot)
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -111,22 +135,32 @@ impl Node {
             return Err(Error::NotYetInSync);
         }
         let (device, in_space) = (self.0.keys.device().device(), space.clone());
-        let before = Before::of(&space, &name)?;
-        let (own_before, others_before) = (before.has(OWN), before.has(OTHERS));
-        let found = blocking(move || {
+        let mut before = Before::of(&space, &name)?;
+        let done = [before.has(OTHERS), before.has(OWN)];
+        let (Found { rows, counters, mut counts }, knowledge) = blocking(move || {
             let authors = Authors::of(&remains, &id, &Ed25519::from_seed([0; 32]));
-            let is_own = |replica: &ReplicaId| authors.is_own(replica, &device);
-            let is_done = |replica: &ReplicaId| if is_own(replica) { own_before } else { others_before };
-            find(&remains, &in_space, &|replica| what.others || is_own(replica), &is_own, &is_done)
+            let mut knowledge = Knowledge { authors, device, shared: BTreeSet::new() };
+            Ok((find(&remains, &in_space, &mut knowledge, what, done)?, knowledge))
         })
         .await?;
-        write(&space, found, before, what).await
+        write(&space, rows, &knowledge, &mut counts).await?;
+        // Record this after the writes, so that an interrupted salvage is repeated. The repeat can revive rows removed in
+        // between.
+        before.note(OWN)?;
+        let (own, others) = counters.into_iter().partition(|((.., id), _)| knowledge.is_own(id));
+        count(&space, &own, (&mut before, COUNTERS), &mut counts).await?;
+        if what.others {
+            before.note(OTHERS)?;
+            count(&space, &others, (&mut before, COUNTERS_OF_OTHERS), &mut counts).await?;
+        }
+        Ok(counts)
     }
 }
 
-/// The parts of a file that are salvaged separately: counters, this device's other rows, and the rows of other devices.
+/// The parts of a file that are salvaged separately: the counters and the other rows, of this device and of the others.
 const COUNTERS: &str = "";
 const OWN: &str = " own";
+const COUNTERS_OF_OTHERS: &str = " counted";
 const OTHERS: &str = " others";
 
 /// The record of earlier salvages, with one line per file and part.
@@ -172,39 +206,44 @@ fn named(file: &Path) -> Option<SpaceId> {
     rejoin_core::id::parse_hex(id).map(SpaceId)
 }
 
+/// `done` says whether the rows of other devices, and those of this one, were salvaged before.
 fn find(
     remains: &Remains,
     space: &Space,
-    is_wanted: &dyn Fn(&ReplicaId) -> bool,
-    is_own: &dyn Fn(&ReplicaId) -> bool,
-    is_done: &dyn Fn(&ReplicaId) -> bool,
+    knowledge: &mut Knowledge,
+    what: Salvage,
+    done: [bool; 2],
 ) -> Result<Found> {
     let mut found = Found::default();
     let known = space.replica().version_vector()?;
     let mut failed = None;
     let unreadable = visit_intact(remains, &mut |row, entry| {
         let is_counter = matches!(row.kind(), Kind::PN_COUNTER | Kind::G_COUNTER | Kind::BOUNDED_COUNTER);
+        let is_own = knowledge.is_own(&entry.dot.replica);
         if known.contains(&entry.dot) {
             match is_live(space, row, &entry.dot) {
-                Ok(true) => found.counts.here += 1,
+                Ok(true) => {
+                    found.counts.here += 1;
+                    knowledge.shared.extend(is_counter.then_some(entry.dot));
+                }
                 Ok(false) => found.counts.removed += 1,
                 Err(error) => failed = Some(error),
             }
-        } else if !is_wanted(&entry.dot.replica) || is_counter && !is_own(&entry.dot.replica) {
+        } else if !is_own && !what.others {
             found.counts.of_others += 1;
         } else if is_counter && found.count(row, entry) {
             // Totals are added later.
-        } else if is_done(&entry.dot.replica) {
+        } else if done[usize::from(is_own)] {
             found.counts.before += 1;
         } else {
-            let kept = found.rows.get(row).is_none_or(|kept| kept.rank() < entry.rank());
-            if kept && let Some(before) = found.rows.insert(row.clone(), entry.clone()) {
-                // The row has several entries. Only the winner is written again.
-                found.counts.overtaken += u64::from(before.dot != entry.dot);
-            }
+            found.rows.push((row.clone(), entry.clone()));
         }
     });
     found.counts.unreadable = unreadable;
+    // The entry that a row shows comes first, so that it overtakes the others.
+    found.rows.sort_by(|(one, a), (other, b)| {
+        (one, Reverse(precedence(one, a))).cmp(&(other, Reverse(precedence(other, b))))
+    });
     failed.map_or(Ok(found), Err)
 }
 
@@ -231,7 +270,7 @@ impl Found {
         let Some(totals) = totals(row.kind(), entry) else { return false };
         let kept = self.counters.entry((row.path().to_owned(), row.kind(), id)).or_default();
         if is_reset {
-            kept.reset = totals;
+            kept.reset = (kept.reset.0.max(totals.0), kept.reset.1.max(totals.1));
             // The reset is written with the other rows: its author does not matter.
             return false;
         }
@@ -250,8 +289,12 @@ fn totals(kind: Kind, entry: &Entry) -> Option<(u64, u64)> {
     }
 }
 
-async fn write(space: &Space, found: Found, mut before: Before<'_>, what: Salvage) -> Result<Salvaged> {
-    let Found { rows, counters, mut counts } = found;
+async fn write(
+    space: &Space,
+    rows: Vec<(RowKey, Entry)>,
+    knowledge: &Knowledge,
+    counts: &mut Salvaged,
+) -> Result<()> {
     let mut rows = rows.into_iter().peekable();
     while rows.peek().is_some() {
         let (mut part, mut bytes) = (Vec::new(), 0);
@@ -262,11 +305,12 @@ async fn write(space: &Space, found: Found, mut before: Before<'_>, what: Salvag
             bytes += row.as_bytes().len() + entry.payload.len();
             part.push((row, entry));
         }
-        let mut done = counts;
+        let mut done = *counts;
         let (_, written) = space.replica().write_to_keep(|tx| -> Result<(), WriteError> {
             for (row, entry) in part {
                 let live = tx.entries(&row)?;
-                let reset = PnCounterView::united(&row, &live, &entry.payload);
+                let concurrent = live.iter().filter(|live| !knowledge.has_replaced(&live.dot));
+                let reset = PnCounterView::united(&row, &Vec::from_iter(concurrent.cloned()), &entry.payload);
                 if live.iter().any(|live| live.payload == *reset.as_ref().unwrap_or(&entry.payload)) {
                     done.here += 1;
                 } else if let (Kind::TABLE, Ok(record)) = (row.kind(), StampedRecord::decode(&entry.payload))
@@ -288,37 +332,29 @@ async fn write(space: &Space, found: Found, mut before: Before<'_>, what: Salvag
         if let Some(written) = written {
             written.saved().await?;
         }
-        counts = done;
+        *counts = done;
     }
-    // Record this after the writes, so that an interrupted salvage is repeated. The repeat can revive rows removed in
-    // between.
-    before.note(OWN)?;
-    if what.others {
-        before.note(OTHERS)?;
-    }
-    count(space, &counters, before, &mut counts).await?;
-    Ok(counts)
+    Ok(())
 }
 
 /// Adds the unsynced counter amounts. Runs once per file, because a repeated addition cannot be detected.
 async fn count(
     space: &Space,
-    counters: &BTreeMap<(String, Kind, ReplicaId), Totals>,
-    mut before: Before<'_>,
+    counters: &Counters,
+    (before, name): (&mut Before<'_>, &str),
     counts: &mut Salvaged,
 ) -> Result<()> {
-    let own = counters.iter().filter(|(_, totals)| (totals.up, totals.down) != (0, 0));
-    let own: Vec<_> = own.collect();
-    if own.is_empty() {
+    let amounts = Vec::from_iter(counters.iter().filter(|(_, totals)| (totals.up, totals.down) != (0, 0)));
+    if amounts.is_empty() {
         return Ok(());
     }
-    if before.has(COUNTERS) {
-        counts.before += own.len() as u64;
+    if before.has(name) {
+        counts.before += amounts.len() as u64;
         return Ok(());
     }
     // Record this before the writes. After a crash, a missing amount can still be found, but a doubled one cannot.
-    before.note(COUNTERS)?;
-    for part in own.chunks(ROWS) {
+    before.note(name)?;
+    for part in amounts.chunks(ROWS) {
         let mut done = *counts;
         let (_, written) = space.replica().write_to_keep(|tx| -> Result<(), WriteError> {
             for ((path, kind, id), found) in part {

@@ -1,12 +1,14 @@
 //! Salvage gives counters the values that a sync with the lost store would have given them.
 
 use std::fs;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rejoin::core::crdt::{GCounterView, PnCounterView};
-use rejoin::{Grant, Result, Salvage, Space};
+use rejoin::{Grant, Node, Result, Salvage, Space, Ticket};
+use tempfile::TempDir;
 
-use crate::{equal, folder, node};
+use crate::{Task, equal, folder, node};
 
 #[derive(Clone, Copy, Debug)]
 enum Change {
@@ -54,6 +56,20 @@ fn values(space: &Space) -> Result<Vec<i64>> {
     (0..histories().len()).map(|number| space.counter(&number.to_string()).get()).collect()
 }
 
+fn file_in(home: &TempDir) -> PathBuf {
+    fs::read_dir(home.path().join("node/spaces")).unwrap().next().unwrap().unwrap().path()
+}
+
+/// Salvages all of a file into an empty space, twice.
+async fn salvaged_alone(ticket: &Ticket, file: &Path) -> Result<(Node, Space)> {
+    let node = Node::memory_builder().offline(true).open().await?;
+    let space = node.join(ticket).await?;
+    for _ in 0..2 {
+        node.salvage(file, Salvage { alone: true, others: true }).await?;
+    }
+    Ok((node, space))
+}
+
 /// Regression: salvage replaced a reset's note, or the amount of a key, by its own newer one. So amounts that another device had reset
 /// counted again. An older reset was skipped instead. A second salvage also brought back the keys of a cleared counter.
 #[tokio::test(flavor = "multi_thread")]
@@ -80,7 +96,7 @@ async fn salvaged_counters_equal_synced_ones_after_all_short_histories() -> Resu
     }
     visit(&spaces[0], 2).await?;
     ada.close().await?;
-    let file = fs::read_dir(home.path().join("node/spaces")).unwrap().next().unwrap().unwrap().path();
+    let file = file_in(&home);
 
     let cy = node(&new).await;
     let salvaged = cy.join(&ticket).await?;
@@ -101,5 +117,60 @@ async fn salvaged_counters_equal_synced_ones_after_all_short_histories() -> Resu
     let wrong = Vec::from_iter(compared.filter(|(_, (salvaged, synced))| salvaged != synced));
     assert!(wrong.is_empty(), "{} differ, such as {:?}", wrong.len(), &wrong[..wrong.len().min(3)]);
     assert_eq!((visits, again.written), (12, 0));
+
+    // Regression: the amounts of other devices were skipped even on request.
+    ada.close().await?;
+    let (_node, whole) = salvaged_alone(&ticket, &file).await?;
+    assert_eq!(values(&whole)?, values(&spaces[1])?);
+    Ok(())
+}
+
+/// Regression: only the newest of the concurrent entries in a row was salvaged.
+#[tokio::test(flavor = "multi_thread")]
+async fn salvage_keeps_the_merge_of_concurrent_writes() -> Result<()> {
+    let (home, away) = (folder(), folder());
+    let (ada, bo) = (node(&home).await, node(&away).await);
+    let board = ada.create("board").await?;
+    let ticket = board.ticket(Grant::Write).await?;
+    let copy = bo.join(&ticket).await?;
+    board.table("tasks").insert("t1", Task { title: "Plan".into(), done: false }).await?;
+    copy.flag("open").enable().await?;
+    equal(&board, &copy).await;
+    ada.pause().await?;
+    board.table::<Task>("tasks").update("t1", |task| task.done = true).await?;
+    board.flag("open").disable().await?;
+    board.flag("open").enable().await?;
+    board.register("title").put(1).await?;
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    copy.table::<Task>("tasks").update("t1", |task| task.title = "Ship".into()).await?;
+    copy.flag("open").disable().await?;
+    copy.register("title").put(2).await?;
+    ada.resume().await?;
+    equal(&board, &copy).await;
+    ada.close().await?;
+
+    let (_node, whole) = salvaged_alone(&ticket, &file_in(&home)).await?;
+    assert_eq!(whole.table("tasks").get("t1")?, Some(Task { title: "Ship".into(), done: true }));
+    assert_eq!((whole.flag("open").get()?, whole.register("title").get()?), (true, Some(2)));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_salvaged_undo_replaces_the_reset_that_it_had_seen() -> Result<()> {
+    let (home, away) = (folder(), folder());
+    let (ada, bo) = (node(&home).await, node(&away).await);
+    let board = ada.create("board").await?;
+    let copy = bo.join(&board.ticket(Grant::Write).await?).await?;
+    board.keep_undo(9).await?;
+    for n in [5, 7] {
+        board.counter("likes").add(n).await?;
+        board.counter("likes").reset().await?;
+    }
+    equal(&board, &copy).await;
+    ada.pause().await?;
+    board.undo().await?;
+    ada.close().await?;
+    bo.salvage(file_in(&home), Salvage { alone: true, others: false }).await?;
+    assert_eq!(copy.counter("likes").get()?, 7);
     Ok(())
 }
