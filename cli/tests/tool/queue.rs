@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::support::Home;
+use crate::support::{Home, wait_for};
 
 fn stages(home: &Home) -> Value {
     let jobs = home.json(&["queue", "ls", "board/mails"]);
@@ -48,4 +48,14 @@ fn a_script_works_through_a_queue_with_and_without_a_running_node() {
     let serving = home.serve(&[]);
     script(&home);
     serving.stop();
+}
+
+#[test]
+fn a_delay_and_a_lease_hold_a_job_back() {
+    let home = Home::with_space("board");
+    home.ask("queue push board/jobs later --delay 3600");
+    home.ask("queue push board/jobs now");
+    assert!(home.line("queue take board/jobs --lease 1").fine().starts_with("now\t"));
+    wait_for("the lease to end", || home.line("queue take board/jobs").fine().starts_with("now\t"));
+    assert_eq!(home.line("queue take board/jobs").fine(), "");
 }
