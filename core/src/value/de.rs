@@ -19,6 +19,7 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 
 use super::form::{self, TIME_KEY};
+use super::renamed::locate;
 use super::{Value, ValueError};
 use crate::gather::gather;
 
@@ -182,7 +183,9 @@ impl<'de> Deserializer<'de> for Reader<'_> {
         match self.0 {
             Value::Text(variant) => visitor.visit_enum(Variant { variant, content: None }),
             Value::Map(entries) if entries.len() == 1 => match entries.first_key_value() {
-                Some((variant, value)) => visitor.visit_enum(Variant { variant, content: Some(value) }),
+                Some((variant, value)) => visitor
+                    .visit_enum(Variant { variant, content: Some(value) })
+                    .map_err(|error| locate(error, 0)),
                 None => Err(ValueError::invalid_type(Unexpected::Map, &expected)),
             },
             other => Err(ValueError::invalid_type(form::unexpected(other), &expected)),
@@ -196,7 +199,8 @@ impl<'de> SeqAccess<'de> for Items<'_> {
     type Error = ValueError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        self.0.next().map(|value| seed.deserialize(Reader(value))).transpose()
+        let item = self.0.next().map(|value| seed.deserialize(Reader(value)));
+        item.transpose().map_err(|error| locate(error, self.0.len()))
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -225,7 +229,7 @@ impl<'de> MapAccess<'de> for Entries<'_> {
             .value
             .take()
             .ok_or_else(|| ValueError::custom("a map's value was asked for before its key"))?;
-        seed.deserialize(Reader(value))
+        seed.deserialize(Reader(value)).map_err(|error| locate(error, self.entries.len()))
     }
 
     fn size_hint(&self) -> Option<usize> {

@@ -174,7 +174,10 @@ pub fn from_value<T: DeserializeOwned>(value: Value) -> Result<T, ValueError> {
 
 /// Like [`from_value`], but borrows the value.
 pub fn from_ref<T: DeserializeOwned>(value: &Value) -> Result<T, ValueError> {
-    read_exactly(value).or_else(|error| read_exactly(&renamed::resolve::<T>(value, &error).ok_or(error)?))
+    read_exactly(value).or_else(|error| match renamed::resolve::<T>(value, &error) {
+        Some(resolved) => read_exactly(&resolved),
+        None => Err(renamed::without_place(error)),
+    })
 }
 
 /// Reads without resolving renamed fields. Fails if a field is present under two of its names.

@@ -3,12 +3,37 @@
 //! A newer app renames a field, and its writes drop the former name. An older app writes the former name and keeps the new
 //! one, which it does not know. So if both are there, the former name has the later value. Serde alone refuses such a record.
 
+use alloc::boxed::Box;
+use alloc::format;
+
 use serde::de::DeserializeOwned;
 
 use super::{Value, ValueError, read_exactly};
 
-/// Maximum number of attempts to read one value. Serde names the duplicate field, but not the nested map that has it.
+/// Maximum number of attempts to read one value. Each duplicate takes one, or more inside serde's buffer for `flatten` and `untagged`.
 const ATTEMPTS: usize = 64;
+const DUPLICATE: &str = "duplicate field `";
+
+/// Serde names a duplicate field, but not the map that has it. So each map or list around it appends `/` and the number of its later parts.
+#[cold]
+pub(super) fn locate(error: ValueError, later: usize) -> ValueError {
+    match error {
+        ValueError::Custom(words) if words.starts_with(DUPLICATE) => {
+            ValueError::Custom(format!("{words}/{later}"))
+        }
+        other => other,
+    }
+}
+
+/// The error without what [`locate`] has appended.
+pub(super) fn without_place(mut error: ValueError) -> ValueError {
+    if let ValueError::Custom(words) = &mut error
+        && words.starts_with(DUPLICATE)
+    {
+        words.truncate(words.rfind('`').map_or(0, |end| end + 1));
+    }
+    error
+}
 
 /// The value without its outdated fields, if those alone caused `error`.
 pub(super) fn resolve<T: DeserializeOwned>(value: &Value, error: &ValueError) -> Option<Value> {
@@ -23,11 +48,12 @@ fn search(
     attempts: &mut usize,
 ) -> Option<Value> {
     let ValueError::Custom(words) = error else { return None };
-    let name = words.strip_prefix("duplicate field `")?.strip_suffix('`')?;
+    let (name, place) = words.strip_prefix(DUPLICATE)?.rsplit_once('`')?;
     for mut skip in 0..ATTEMPTS {
         *attempts = attempts.checked_sub(1)?;
         let mut without = value.clone();
-        remove(&mut without, name, &mut skip)?;
+        let mut steps = place.rsplit('/').map_while(|later| later.parse().ok());
+        remove(steps.try_fold(&mut without, |outer, later| parts(outer).nth_back(later))?, name, &mut skip)?;
         match read(&without) {
             None => return Some(without),
             // The same error means that this field was not the cause, and must stay.
@@ -42,12 +68,64 @@ fn search(
     None
 }
 
-/// Removes one field of this name from nested maps, after passing over `skip` of them.
+/// Removes one field of this name from a value or its parts, after passing over `skip` of them.
 fn remove(value: &mut Value, name: &str, skip: &mut usize) -> Option<Value> {
-    let Value::Map(fields) = value else { return None };
-    if fields.contains_key(name) {
+    if let Value::Map(fields) = value
+        && fields.contains_key(name)
+    {
         let Some(left) = skip.checked_sub(1) else { return fields.remove(name) };
         *skip = left;
     }
-    fields.values_mut().find_map(|field| remove(field, name, skip))
+    parts(value).find_map(|part| remove(part, name, skip))
+}
+
+/// The fields of a map, or the items of a list.
+fn parts(value: &mut Value) -> Box<dyn DoubleEndedIterator<Item = &mut Value> + '_> {
+    match value {
+        Value::Map(fields) => Box::new(fields.values_mut()),
+        Value::List(items) => Box::new(items.iter_mut()),
+        _ => Box::new(core::iter::empty()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use alloc::collections::BTreeMap;
+    use alloc::string::{String, ToString};
+    use alloc::vec::Vec;
+
+    use serde::Deserialize;
+    use serde_json::json;
+
+    use crate::value::{ValueError, from_value, to_value};
+
+    #[derive(Debug, Deserialize)]
+    struct Step {
+        #[serde(alias = "name")]
+        title: String,
+    }
+
+    #[derive(Debug, Deserialize)]
+    enum Group {
+        Listed(Vec<Step>),
+        Named(BTreeMap<String, Step>),
+    }
+
+    fn titles(group: &serde_json::Value) -> Result<String, ValueError> {
+        Ok(match from_value(to_value(group)?)? {
+            Group::Listed(steps) => steps.into_iter().map(|step| step.title).collect(),
+            Group::Named(steps) => steps.into_values().map(|step| step.title).collect(),
+        })
+    }
+
+    /// Regression: a record was unreadable after an older app had edited an item of its list, or two values of its map.
+    #[test]
+    fn a_former_name_wins_in_every_item_that_has_both_names() {
+        let (kept, edited) = (json!({ "title": "a" }), json!({ "title": "a", "name": "B" }));
+        let steps = Vec::from_iter((0..192).map(|number| if number % 3 == 1 { &edited } else { &kept }));
+        assert_eq!(titles(&json!({ "Listed": steps })), Ok("aBa".repeat(64)));
+        assert_eq!(titles(&json!({ "Named": { "1": edited, "2": kept, "3": edited } })), Ok("BaB".into()));
+        let error = titles(&json!({ "Listed": alloc::vec![edited; 65] })).unwrap_err();
+        assert!(error.to_string().ends_with("duplicate field `title`"), "{error}");
+    }
 }
