@@ -13,6 +13,12 @@ pub(crate) fn check_form(name: &str) -> Result<()> {
     if sound { Ok(()) } else { Err(Error::Name(name.to_owned())) }
 }
 
+/// Appends a number to a valid name, and shortens the name if necessary.
+pub(crate) fn numbered(name: &str, number: u32) -> String {
+    let suffix = format!("-{number}");
+    format!("{}{suffix}", &name[..name.len().min(LENGTH - suffix.len())])
+}
+
 /// A name that can change. Earlier names stay in memory, because `Space::name` has lent them out.
 pub(crate) struct Name {
     text: String,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use rejoin_core::SpaceId;
 
 use super::Node;
-use crate::name::check_form;
+use crate::name::{check_form, numbered};
 use crate::place::fact;
 use crate::tasks::blocking;
 use crate::{Error, Result, Space};
@@ -152,7 +152,7 @@ impl Node {
         let base = if check_form(wanted).is_ok() { wanted.to_owned() } else { format!("{space:?}") };
         let (mut name, mut number) = (base.clone(), 2);
         while self.id_named(&name).is_some_and(|id| id != *space) || is_reserved(&name) {
-            name = format!("{base}-{number}");
+            name = numbered(&base, number);
             number += 1;
         }
         name

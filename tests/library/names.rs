@@ -116,3 +116,13 @@ async fn a_store_replaced_under_a_running_node_keeps_its_name_and_peers() -> Res
     );
     Ok(())
 }
+
+/// Regression: the number made the longest names too long, so joining failed.
+#[tokio::test]
+async fn a_taken_name_gets_a_number_even_if_it_is_the_longest() -> Result<()> {
+    let (name, (ada, _), (bo, _)) = ("n".repeat(64), crate::alone().await?, crate::alone().await?);
+    bo.create(&name).await?;
+    let ticket = ada.create(&name).await?.ticket(Grant::Write).await?;
+    assert_eq!(bo.join(&ticket).await?.name(), format!("{}-2", &name[..62]));
+    Ok(())
+}
