@@ -112,7 +112,8 @@ impl<S: Store> Space<S> {
                     changes.push((key, Some(united)));
                 }
             } else if row.iter().all(|entry| entry.timestamp() <= time)
-                && (payload.is_some() || !row.is_empty())
+                // A removal never affects what its writer had not seen.
+                && (payload.is_some() || (!row.is_empty() && concurrent.is_empty()))
             {
                 changes.push((key, payload));
             }

@@ -132,6 +132,25 @@ fn an_adopted_undo_replaces_the_reset_that_it_had_seen() {
     assert_eq!(counted(&pair.engines[ADMIN])[0], 37);
 }
 
+/// Regression: an adopted removal also deleted an older write that its author had never seen.
+#[test]
+fn an_adopted_removal_leaves_a_concurrent_write() {
+    let mut pair = members();
+    [1, 2].into_iter().for_each(|row| write(&mut pair.engines[ADMIN], row, "seen"));
+    pair.meet(1, |_, _| {});
+    let revoke = revoker(&pair);
+    write(&mut pair.engines[ADMIN], 1, "concurrent");
+    write(&mut pair.engines[REMOVED], 1, "draft");
+    pair.save();
+    let rows = [1, 2].map(|row| Object::new(Kind(200), "t").unwrap().row(&[row]).unwrap());
+    let later = Now { wall_ms: NOW.wall_ms + 1, ..NOW };
+    pair.engines[REMOVED].write(later, |tx| rows.into_iter().try_for_each(|row| tx.remove(row))).unwrap();
+    pair.meet(2, |_, _| {});
+    revoke(&mut pair.engines[ADMIN], Some(1));
+    adopt(&mut pair);
+    assert_eq!([1, 2].map(|row| values(&pair.engines[ADMIN], row).concat()), [&b"concurrent"[..], b""]);
+}
+
 /// Regression: an uninformed member can forward more revoked changes later. Adopting those added the first amount again.
 #[test]
 fn a_second_adoption_adds_only_what_has_arrived_since() {
