@@ -132,6 +132,17 @@ pub(crate) fn value_of(row: &RowKey, entry: &Entry) -> Value {
     }
 }
 
+/// The entry that a row shows.
+pub(crate) fn winner<'a>(key: &RowKey, entries: &'a [Entry]) -> Option<&'a Entry> {
+    entries.iter().max_by_key(|entry| precedence(key, entry))
+}
+
+/// Orders the entries of a row. The last one is shown.
+pub(crate) fn precedence<'a>(key: &RowKey, entry: &'a Entry) -> impl Ord + use<'a> {
+    // An enabled flag wins whatever its time, and true encodes after false.
+    ((key.kind() == Kind::FLAG).then(|| &entry.payload[..]), entry.rank())
+}
+
 /// The record that the live entries of a table's row show together. `None` for other kinds.
 pub(crate) fn record_of(row: &RowKey, entries: &[Entry]) -> Option<Value> {
     (row.kind() == Kind::TABLE)
@@ -141,12 +152,12 @@ pub(crate) fn record_of(row: &RowKey, entries: &[Entry]) -> Option<Value> {
 
 fn describe(replica: &Replica, row: &RowKey) -> Result<Change> {
     let entries = replica.read(|rows| rows.entries(row).map_err(crate::Error::from))?;
-    let newest = entries.iter().max_by_key(|entry| entry.rank());
+    let shown = winner(row, &entries);
     let kind = row.kind();
     let key = key_of(row);
-    let value = record_of(row, &entries).or_else(|| newest.map(|entry| value_of(row, entry)));
+    let value = record_of(row, &entries).or_else(|| shown.map(|entry| value_of(row, entry)));
     let value = value.or((kind == Kind::TEXT).then_some(Value::Bool(true)));
-    let (author, time) = (newest.map(|entry| entry.dot.replica), newest.map(|entry| entry.timestamp()));
+    let (author, time) = (shown.map(|entry| entry.dot.replica), shown.map(|entry| entry.timestamp()));
     Ok(Change::Row { kind, path: row.path().to_owned(), key, value, author, time })
 }
 

@@ -27,7 +27,7 @@ use rejoin_core::{DeviceKey, Dot, ReplicaId, Value, codec};
 use rejoin_net::PeerId;
 use rejoin_net::replica::{Difference, Standing};
 
-use crate::changes::{key_of, value_of};
+use crate::changes::{key_of, precedence, value_of};
 use crate::{Member, Result, Space};
 
 /// The state and recent history of one object, or of one of its keys.
@@ -198,7 +198,8 @@ impl Space {
     }
 
     fn why(&self, past: Past) -> Result<Why> {
-        let Past { key, live, gone } = past;
+        let Past { key, mut live, gone } = past;
+        live.sort_by(|one, other| precedence(&key, other).cmp(&precedence(&key, one)));
         let live = live.iter().map(|entry| self.wrote(&key, entry)).collect::<Result<_>>()?;
         let ended = |Gone { entry, by }: Gone| {
             let of = |End { author, time, .. }| Ok::<_, crate::Error>((self.author_of(&author)?, time));

@@ -16,7 +16,7 @@ use tokio::sync::broadcast::error::RecvError;
 use serde::de::DeserializeOwned;
 
 use crate::causal::millis_of;
-use crate::changes::{key_of, record_of, value_of};
+use crate::changes::{key_of, record_of, value_of, winner};
 use crate::handles::typed;
 use crate::{Error, Result, Snapshot, Space};
 
@@ -373,8 +373,8 @@ fn one_for_each_text(mut changes: Vec<Changed>) -> Vec<Changed> {
 }
 
 fn shown(row: &RowKey, entries: &[Entry]) -> Option<Shown> {
-    let newest = entries.iter().max_by_key(|entry| entry.rank())?;
-    let values = || Value::distinct([newest].into_iter().chain(entries).map(|entry| value_of(row, entry)));
+    let first = winner(row, entries)?;
+    let values = || Value::distinct([first].into_iter().chain(entries).map(|entry| value_of(row, entry)));
     let mut others = record_of(row, entries).map_or_else(values, |record| vec![record]);
-    Some(Shown { value: others.remove(0), others, author: newest.dot.replica, time: newest.timestamp() })
+    Some(Shown { value: others.remove(0), others, author: first.dot.replica, time: first.timestamp() })
 }

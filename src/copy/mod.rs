@@ -10,6 +10,7 @@ use rejoin_core::engine::WriteError;
 use rejoin_core::row::{Entry, Kind, ReadRows, RowKey, StampedRecord, WriteRows, expiry};
 use tokio::runtime::Handle;
 
+use crate::changes::winner;
 use crate::{Result, Space};
 
 /// Maximum rows and bytes per transaction.
@@ -65,7 +66,7 @@ impl Copier {
     }
 
     fn push(&mut self, key: RowKey, entries: &[Entry]) -> Result<()> {
-        let Some(mut entry) = shown(&key, entries).cloned() else { return Ok(()) };
+        let Some(mut entry) = winner(&key, entries).cloned() else { return Ok(()) };
         if let Some(record) =
             StampedRecord::of(entries).filter(|_| key.kind() == Kind::TABLE && entries.len() > 1)
         {
@@ -112,7 +113,7 @@ impl Copier {
             }
             return Ok(());
         }
-        let (count, writes) = match shown(&key, &live) {
+        let (count, writes) = match winner(&key, &live) {
             None => (&mut counts.added, true),
             Some(here) if here.payload == entry.payload => (&mut counts.equal, false),
             Some(here) if replaces && here.timestamp() < entry.timestamp() => (&mut counts.changed, true),
@@ -126,17 +127,6 @@ impl Copier {
         self.flush()?;
         Ok(self.report.into_values().collect())
     }
-}
-
-/// The entry that a row shows.
-fn shown<'a>(key: &RowKey, entries: &'a [Entry]) -> Option<&'a Entry> {
-    entries.iter().max_by_key(|entry| precedence(key, entry))
-}
-
-/// Orders the entries of a row. The last one is shown.
-pub(crate) fn precedence<'a>(key: &RowKey, entry: &'a Entry) -> impl Ord + use<'a> {
-    // An enabled flag wins whatever its time, and true encodes after false.
-    ((key.kind() == Kind::FLAG).then(|| &entry.payload[..]), entry.rank())
 }
 
 /// Whether a path holds settings of the space itself, such as its voters.

@@ -8,7 +8,8 @@ use rejoin_core::row::{Kind, Rows};
 use rejoin_net::backup::visit_rows;
 use tokio::runtime::Handle;
 
-use super::{Copied, Copier, Run, is_setting, shown};
+use super::{Copied, Copier, Run, is_setting};
+use crate::changes::winner;
 use crate::tasks::blocking;
 use crate::{Error, Result, Space, name_in, verify_backup};
 
@@ -46,7 +47,7 @@ impl Space {
                 let is_wanted = space == id && only.as_ref().is_none_or(|only| only == key.path());
                 if is_wanted && key.kind() == Kind::TEXT {
                     let rows = texts.entry(key.path().to_owned()).or_default();
-                    if let Some(entry) = shown(&key, &entries) {
+                    if let Some(entry) = winner(&key, &entries) {
                         rows.write(entry.dot.replica, entry.timestamp(), key, Some(entry.payload.clone()));
                     }
                 } else if is_wanted && is_restored && outcome.is_ok() {

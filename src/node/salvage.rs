@@ -29,7 +29,7 @@ use rejoin_core::{DeviceKey, Dot, ReplicaId, SpaceId, codec};
 use rejoin_net::store::Remains;
 
 use super::Node;
-use crate::copy::precedence;
+use crate::changes::precedence;
 use crate::place::fact;
 use crate::tasks::blocking;
 use crate::{Error, Result, Space};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use rejoin::RowChange::{Put, Removed, Unreadable};
 use rejoin::testing::network;
-use rejoin::{Result, Space};
+use rejoin::{Change, Result, Scope, Space, Step, Value};
 use serde::{Deserialize, Deserializer};
 use tokio::time::timeout;
 
@@ -81,4 +81,31 @@ async fn an_expired_element_is_reported_as_removed() -> Result<()> {
     codes.insert_for(1, Duration::from_millis(200)).await?;
     assert_eq!(timeout(PATIENCE, changes.next()).await.expect("in time").expect("open")?, [Removed(1)]);
     Ok(())
+}
+
+/// Regression: reports took the newest entry of a flag, although a concurrent enable wins.
+#[tokio::test(flavor = "multi_thread")]
+async fn reports_show_an_enable_that_beats_a_later_disable() -> Result<()> {
+    let net = network(2).await?;
+    let boards = net.create("board").await?;
+    let (mut feed, mut changes) = (boards[0].feed(Scope::Space, None).await?, boards[0].changes());
+    feed.ready()?;
+    net.isolate(0);
+    boards[0].flag("open").enable().await?;
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    boards[1].flag("open").disable().await?;
+    net.heal_all();
+    net.settle(&boards).await?;
+    boards[0].saved().await?;
+
+    let on = Value::Bool(true);
+    let Some(Step::Changes(page)) = feed.ready()? else { panic!("the feed has both writes") };
+    assert_eq!(
+        Vec::from_iter(page.changes.into_iter().filter_map(|it| Some(it.after?.value))),
+        [on.clone(), on.clone()]
+    );
+    let change = changes.next().await;
+    assert!(matches!(&change, Some(Change::Row { value: Some(value), .. }) if *value == on), "{change:?}");
+    assert_eq!(boards[0].explain("open", None, 1)?[0].rows[0].live[0].value, on);
+    net.close().await
 }

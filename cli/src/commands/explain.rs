@@ -61,8 +61,8 @@ fn explained(space: &Space, object: &Explained, peer: Option<&PeerId>) -> Value 
 fn row(space: &Space, kind: Kind, (why, shows): (&Why, bool), peer: Option<&PeerId>) -> Value {
     let Why { key, part, live, gone } = why;
     // In these kinds, only the winner is visible. In the others, every live entry counts.
-    let one_shows =
-        [Kind::LWW_MAP, Kind::LWW_REGISTER, Kind::LIST, Kind::QUEUE, Kind::FENCED].contains(&kind);
+    let one_shows = [Kind::LWW_MAP, Kind::LWW_REGISTER, Kind::FLAG, Kind::LIST, Kind::QUEUE, Kind::FENCED]
+        .contains(&kind);
     let live = live.iter().map(|wrote| {
         let mut said = write(wrote);
         said["shows"] = (shows && (wrote.value == live[0].value || !one_shows)).into();

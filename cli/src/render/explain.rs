@@ -21,7 +21,7 @@ fn of_object(object: &Value, look: Look) -> String {
         let name =
             format!("{}/{} {key}{part}", plain(&object["space"]), look.visible(plain(&object["path"])));
         lines.push(look.paint(Tone::Heading, name.trim_end()));
-        lines.extend(of_row(row, look).into_iter().map(|line| format!("  {line}")));
+        lines.extend(of_row(row, object["kind"] == "flag", look).into_iter().map(|line| format!("  {line}")));
     }
     if let Some(more) = object["more"].as_u64().filter(|more| *more > 0) {
         lines.push(format!("and {} with older changes: give a key, or --limit", count(more, "row")));
@@ -34,7 +34,7 @@ fn of_object(object: &Value, look: Look) -> String {
     lines.join("\n")
 }
 
-fn of_row(row: &Value, look: Look) -> Vec<String> {
+fn of_row(row: &Value, is_flag: bool, look: Look) -> Vec<String> {
     let (live, gone) = (items(&row["live"]), items(&row["gone"]));
     let wins = live.first().map_or(0, |first| first["time"].as_u64().unwrap_or(0));
     let (mut lines, record) = (Vec::new(), &row["record"]);
@@ -44,13 +44,17 @@ fn of_row(row: &Value, look: Look) -> Vec<String> {
     let value = |write: &Value| shown(&differing(&write["value"], record), look);
     for write in live {
         let words = format!("{}, written {}", value(write), by(write, look));
-        let tie = if write["time"].as_u64() == Some(wins) { "a smaller id" } else { "an earlier timestamp" };
+        let why = match write["time"].as_u64() == Some(wins) {
+            _ if is_flag => "a concurrent enable wins",
+            true => "a concurrent write with a smaller id",
+            false => "a concurrent write with an earlier timestamp",
+        };
         lines.push(match write["shows"] == true {
             true if *record == write["value"] && record.is_object() => format!("written {}", by(write, look)),
             true if record.is_object() => format!("merged with a version that had {words}"),
             true => format!("{} {words}", look.paint(Tone::Good, "shows")),
             false => {
-                format!("{} {words}: a concurrent write with {tie}", look.paint(Tone::Waits, "lost"))
+                format!("{} {words}: {why}", look.paint(Tone::Waits, "lost"))
             }
         });
         lines.extend(others(write, look).into_iter().map(|line| format!("  {line}")));
