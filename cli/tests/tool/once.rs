@@ -87,7 +87,8 @@ fn a_token_is_waited_for_on_another_device() {
     let missing = ["--after", token, "counter", "get", "board/n"];
     bo.refused(&missing, NOT_IN_TIME, "not seen here after 0 s: change 1 of ");
     let other = bo.serve(&["--peer", &serving.address]);
-    assert_eq!(bo.run(&missing).fine(), "5\n");
+    // The first sync may not have ended yet, and then a note says so.
+    assert_eq!(bo.run(&missing).out, "5\n");
     assert_eq!(bo.line("--read-from 1 counter get board/n").fine(), "5\n");
     bo.line("--read-from 2 --within 0 counter get board/n").refused(NOT_IN_TIME, "of 2 devices");
     other.stop();
