@@ -128,3 +128,24 @@ async fn a_removed_member_stops_syncing_and_keeps_its_local_data() {
     ada.close().await.expect("closed");
     bo.close().await.expect("closed");
 }
+
+/// Regression: a device had its role a moment before its engine knew, so the first write after `let_in` could fail.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_device_may_write_as_soon_as_it_has_its_role() -> rejoin::Result<()> {
+    let net = rejoin::testing::network(2).await?;
+    for round in 0..rejoin_testkit::sample_or(20, 300) {
+        let board = net.nodes()[0].create_closed(&round.to_string()).await?;
+        let ticket = board.invite(Role::Write, PATIENCE).await?;
+        net.cut_all();
+        let copy = net.nodes()[1].join(&ticket).await?;
+        let writing = tokio::task::spawn_blocking(move || {
+            // The moment is too short for a waiting task.
+            let start = std::time::Instant::now();
+            while copy.role().is_none() && start.elapsed() < PATIENCE {}
+            copy.counter("likes").add(1).detach()
+        });
+        net.heal_all();
+        writing.await.expect("no panic")?;
+    }
+    net.close().await
+}

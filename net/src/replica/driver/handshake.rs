@@ -39,8 +39,14 @@ pub(super) fn receive(out: &mut Outputs, session: SessionId, frame: Vec<u8>) -> 
         return Some(frame);
     };
     let had_passed = gate.has_passed();
-    let steps = out.shared.with_here(|here| gate.receive(here, &frame));
+    let (now, mut state) = (out.shared.clock.now(), out.shared.state());
+    let steps = state.closed.as_mut().map(|closed| gate.receive(&mut closed.here(now.wall_ms), &frame));
     let steps = steps.unwrap_or_else(|| vec![Step::Refuse(Refusal::Stranger)]);
+    // Under the same lock, or the app could see a role that the engine does not grant yet.
+    if steps.iter().any(|step| matches!(step, Step::News(records) if !records.is_empty())) {
+        state.apply_members(now);
+    }
+    drop(state);
     let for_engine = steps.into_iter().filter_map(|step| take_step(out, session, step)).last();
     if let Some(gate) = out.streams.gates.get(&session).filter(|gate| !had_passed && gate.has_passed()) {
         // The peer's role may have changed since the engine got the stream.
@@ -58,7 +64,6 @@ fn take_step(out: &mut Outputs, session: SessionId, step: Step) -> Option<Vec<u8
         Step::Send(frame) => drop(out.streams.send(session, frame)),
         Step::News(records) if records.is_empty() => {}
         Step::News(records) => {
-            out.shared.state().apply_members(out.shared.clock.now());
             store_members(out, None);
             out.streams.send_records(records, Some(session));
         }
