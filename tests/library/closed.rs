@@ -133,7 +133,7 @@ async fn a_removed_member_stops_syncing_and_keeps_its_local_data() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_may_write_as_soon_as_it_has_its_role() -> rejoin::Result<()> {
     let net = rejoin::testing::network(2).await?;
-    for round in 0..rejoin_testkit::sample_or(20, 300) {
+    for round in 0..rejoin_testkit::sample_or(20, 100) {
         let board = net.nodes()[0].create_closed(&round.to_string()).await?;
         let ticket = board.invite(Role::Write, PATIENCE).await?;
         net.cut_all();

@@ -7,6 +7,8 @@ mod causality;
 mod closed;
 mod consistency;
 #[cfg(feature = "document")]
+mod copies;
+#[cfg(feature = "document")]
 mod documents;
 mod dormant;
 mod expiry;

@@ -2,5 +2,6 @@
 //! [`crate::state::writers`] explains which deltas a removal revokes.
 
 mod admit;
+mod repeat;
 mod revocation;
 mod rewrite;

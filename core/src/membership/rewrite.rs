@@ -5,13 +5,13 @@ use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
 use crate::boundary::Now;
-use crate::clock::Timestamp;
 use crate::fork::carried::Carried;
 use crate::gather::gather;
 use crate::id::{DeviceKey, Dot};
 use crate::limits::{DELTA_BYTES, DELTA_PUTS};
+use crate::membership::repeat::{Repeat, Row};
 use crate::replica::{Space, WriteError};
-use crate::row::{DataError, Entry, Kind, Named, Payload, RowKey, StampedRecord, WriteRows as _};
+use crate::row::{DataError, Entry, Named, Payload, RowKey, WriteRows as _};
 use crate::state::log;
 use crate::state::own_id::Rename;
 use crate::state::published::Overwritten;
@@ -19,8 +19,8 @@ use crate::state::writers::survives_revocation;
 use crate::store::log::{Fate, LogRecord};
 use crate::store::{Store, StoreError};
 
-/// The time and the payload of the last write into each row. `None` for a removal.
-type LastWrites = BTreeMap<RowKey, (Timestamp, Option<Payload>)>;
+/// The last write into each row. `None` for a removal.
+type LastWrites = BTreeMap<RowKey, Option<Entry>>;
 
 /// Rows in their order, each with its new payload. `None` for a removal.
 type Changes = Vec<(RowKey, Option<Payload>)>;
@@ -84,41 +84,40 @@ impl<S: Store> Space<S> {
         end: Dot,
         live: Vec<(RowKey, Entry)>,
     ) -> Result<RevokedWrites, StoreError> {
-        let mut last: LastWrites =
-            gather(live.into_iter().map(|(key, entry)| (key, (entry.timestamp(), Some(entry.payload)))));
+        let mut last: LastWrites = gather(live.into_iter().map(|(key, entry)| (key, Some(entry))));
         let (repeated, records): (Vec<_>, Vec<_>) =
             log::after(&self.overlay, end)?.into_iter().partition(|record| record.fate == Fate::Rewritten);
         let replaced = self.read_writes(&records, &mut last)?;
+        self.apply_valid_kills(&mut last)?;
         let (carry, mut earlier) = (self.own.carry, LastWrites::new());
         self.read_writes(&repeated, &mut earlier)?;
         let notes = last.iter().filter(|(key, _)| matches!(carry.named(key), Some((_, Named::Note))));
         let spent = earlier.iter().filter(|(key, _)| carry.named(key).is_some()).chain(notes);
-        let spent = spent.filter_map(|(key, (_, payload))| Some((key.clone(), payload.clone()?))).collect();
+        let spent = spent.filter_map(|(key, entry)| Some((key.clone(), entry.clone()?.payload))).collect();
         let mut changes = Vec::with_capacity(last.len());
-        for (key, (time, payload)) in last {
-            let row = self.overlay.row(&key)?;
-            let concurrent =
-                Vec::from_iter(row.iter().filter(|entry| !replaced.contains(&entry.dot)).cloned());
-            if let (Kind::TABLE, Some(payload)) = (key.kind(), &payload) {
-                // A record keeps the fields that others have written, before or since.
-                let united = StampedRecord::decode(payload)
-                    .ok()
-                    .and_then(|record| record.added_to(&row)?.encode().ok());
-                changes.extend(united.map(|united| (key, Some(united))));
-            } else if let Some(united) =
-                payload.as_ref().and_then(|other| carry.united(&key, &concurrent, other))
-            {
-                if row.iter().all(|entry| entry.payload != united) {
-                    changes.push((key, Some(united)));
-                }
-            } else if row.iter().all(|entry| entry.timestamp() <= time)
-                // A removal never affects what its writer had not seen.
-                && (payload.is_some() || (!row.is_empty() && concurrent.is_empty()))
-            {
-                changes.push((key, payload));
+        for (key, write) in last {
+            let row = Row::new(&key, self.overlay.row(&key)?, &replaced);
+            match row.repeat(carry, write) {
+                Repeat::Put(payload) => changes.push((key, Some(payload))),
+                Repeat::Remove => changes.push((key, None)),
+                Repeat::Nothing => {}
             }
         }
         Ok(RevokedWrites { records, changes, spent })
+    }
+
+    /// Turns each write that a valid delta has removed or replaced into a removal of what it had replaced itself.
+    fn apply_valid_kills(&self, last: &mut LastWrites) -> Result<(), StoreError> {
+        let mut puts: BTreeMap<Dot, &mut Option<Entry>> =
+            gather(last.values_mut().filter_map(|entry| Some((entry.as_ref()?.dot, entry))));
+        log::visit(&self.overlay, &mut |logged| {
+            if !self.is_revoked(&logged.last) {
+                for killed in logged.read()?.delta.killed_ranges() {
+                    puts.range_mut(killed).for_each(|(_, entry)| **entry = None);
+                }
+            }
+            Ok(!puts.is_empty())
+        })
     }
 
     /// Adds the writes of some deltas to `last`. Returns the live entries that they had replaced.
@@ -134,15 +133,11 @@ impl<S: Store> Space<S> {
                     replaced.insert(dot);
                     rows.extend(self.overlay.location(&dot)?.map(|(_, key)| key));
                 }
-                last.extend(
-                    rows.into_iter()
-                        .filter(|key| !survives_revocation(key))
-                        .map(|key| (key, (delta.timestamp(), None))),
-                );
+                last.extend(rows.into_iter().filter(|key| !survives_revocation(key)).map(|key| (key, None)));
             }
             for (key, entry) in delta.entries().filter(|(key, _)| !survives_revocation(key)) {
                 written.insert(entry.dot, key.clone());
-                last.insert(key.clone(), (delta.timestamp(), Some(entry.payload)));
+                last.insert(key.clone(), Some(entry));
             }
         }
         Ok(replaced)

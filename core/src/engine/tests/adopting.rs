@@ -1,4 +1,4 @@
-//! Tests of counters and texts whose revoked changes are written again.
+//! Tests of revoked changes that are written again.
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -7,8 +7,9 @@ use alloc::string::ToString;
 use super::closed::member;
 use super::*;
 use crate::crdt::text::{LoadedText, Unit};
-use crate::crdt::{OnceKey, PnCounterView, TextView};
+use crate::crdt::{OnceKey, PnCounterView, TableView, TextView};
 use crate::id::RecordId;
+use crate::row::FieldEdit;
 
 const ADMIN: usize = 0;
 const REMOVED: usize = 1;
@@ -149,6 +150,29 @@ fn an_adopted_removal_leaves_a_concurrent_write() {
     revoke(&mut pair.engines[ADMIN], Some(1));
     adopt(&mut pair);
     assert_eq!([1, 2].map(|row| values(&pair.engines[ADMIN], row).concat()), [&b"concurrent"[..], b""]);
+}
+
+/// Regression: the revocation restored the deleted record, and adopting left its fields in the one that was created later.
+#[test]
+fn an_adopted_removal_drops_the_old_fields_of_a_record_that_was_created_again() {
+    for creator in [ADMIN, REMOVED] {
+        let (mut pair, table) = (members(), TableView::at("tasks").unwrap());
+        let set = |pair: &mut Pair, device: usize, field| {
+            let edits = alloc::vec![FieldEdit::of(field, Some(true.into()))];
+            pair.engines[device].write(NOW, |tx| table.upsert(tx, &"t1".into(), edits)).unwrap();
+        };
+        set(&mut pair, ADMIN, "old");
+        pair.meet(1, |_, _| {});
+        let revoke = revoker(&pair);
+        pair.engines[REMOVED].write(NOW, |tx| table.remove(tx, &"t1".into())).unwrap();
+        pair.meet(2, |_, _| {});
+        set(&mut pair, creator, "new");
+        pair.meet(3, |_, _| {});
+        revoke(&mut pair.engines[ADMIN], Some(1));
+        adopt(&mut pair);
+        let record = table.get(&pair.engines[ADMIN].reader(), &"t1".into()).unwrap().unwrap();
+        assert_eq!(Vec::from_iter(record.keys()), ["new"]);
+    }
 }
 
 /// Regression: an uninformed member can forward more revoked changes later. Adopting those added the first amount again.
