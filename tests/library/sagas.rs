@@ -165,11 +165,11 @@ async fn a_stuck_saga_is_resumed_or_closed() -> rejoin::Result<()> {
 
 /// Starts a runner whose step and compensation never return, and stops it inside one of them, like a crash.
 async fn crash_within(space: &Space, step: &str) -> &'static str {
-    let (began, mut calls) = tokio::sync::mpsc::unbounded_channel();
+    let (began, mut calls) = tokio::sync::mpsc::channel(1);
     let hang = |what| {
         let began = began.clone();
         move |_| {
-            began.send(what).expect("the test waits");
+            began.try_send(what).expect("the test waits");
             std::future::pending::<Result<(), Trouble>>()
         }
     };

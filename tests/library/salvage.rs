@@ -82,7 +82,11 @@ async fn salvaged_counters_equal_synced_ones_after_all_short_histories() -> Resu
     for (space, n) in spaces.iter().zip([10_000, 20_000]) {
         let counters =
             Vec::from_iter((0..histories().len()).map(|number| space.counter(&number.to_string())));
-        space.batch(|batch| Ok(counters.iter().for_each(|counter| batch.add(counter, n)))).await?;
+        let added = space.batch(|batch| {
+            counters.iter().for_each(|counter| batch.add(counter, n));
+            Ok(())
+        });
+        added.await?;
         visit(space, 5).await?;
     }
     equal(&spaces[0], &spaces[1]).await;

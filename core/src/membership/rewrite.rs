@@ -108,12 +108,12 @@ impl<S: Store> Space<S> {
 
     /// Turns each write that a valid delta has removed or replaced into a removal of what it had replaced itself.
     fn apply_valid_kills(&self, last: &mut LastWrites) -> Result<(), StoreError> {
-        let mut puts: BTreeMap<Dot, &mut Option<Entry>> =
-            gather(last.values_mut().filter_map(|entry| Some((entry.as_ref()?.dot, entry))));
+        let mut puts: BTreeMap<Dot, RowKey> = BTreeMap::new();
+        puts.extend(last.iter().filter_map(|(key, entry)| Some((entry.as_ref()?.dot, key.clone()))));
         log::visit(&self.overlay, &mut |logged| {
             if !self.is_revoked(&logged.last) {
                 for killed in logged.read()?.delta.killed_ranges() {
-                    puts.range_mut(killed).for_each(|(_, entry)| **entry = None);
+                    last.extend(puts.range(killed).map(|(_, key)| (key.clone(), None)));
                 }
             }
             Ok(!puts.is_empty())
