@@ -1,4 +1,4 @@
-//! Each way to write the data of a space again gives the same data, after random concurrent writes of every type.
+//! Each way to write the data of a space again gives the same data, after random concurrent writes of most types.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -139,6 +139,31 @@ async fn a_merge_a_restore_and_a_salvage_show_the_same_data() -> Result<()> {
         let salvaged = node.join(&boards[0].ticket(Grant::Write).await?).await?;
         node.salvage(file, Salvage { alone: true, others: true }).await?;
         check("salvaged", seed, &expected, &salvaged)?;
+        net.close().await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn undoing_all_changes_shows_the_data_from_before_them() -> Result<()> {
+    for seed in seeds() {
+        let net = network(3).await?;
+        let boards = net.create("board").await?;
+        write_randomly(&net, &boards, seed).await?;
+        boards[0].keep_undo(1000).await?;
+        let mut before = shown(&boards[0])?;
+        write_randomly(&net, &boards[..1], !seed).await?;
+        let after = shown(&boards[0])?;
+        while boards[0].undo().await?.is_some() {}
+        // An undo leaves jobs, fencing tokens and the fields of a document.
+        for (old, now) in before.iter_mut().zip(shown(&boards[0])?) {
+            if ["queue", "fenced", "document"].iter().any(|path| old.starts_with(path)) {
+                *old = now;
+            }
+        }
+        check("undone", seed, &before, &boards[0])?;
+        while boards[0].redo().await?.is_some() {}
+        check("redone", seed, &after, &boards[0])?;
         net.close().await?;
     }
     Ok(())

@@ -101,6 +101,30 @@ async fn undo_survives_a_restart_and_brings_back_marks_and_cursors() -> Result<(
     ada.close().await
 }
 
+/// Regression: a compaction that was no undo step of its own removed the marks of deleted letters, so the letters came back plain.
+#[tokio::test]
+async fn undo_brings_back_marks_after_a_compaction() -> Result<()> {
+    for is_explicit in [true, false] {
+        let (_node, board) = alone().await?;
+        let body = board.text("body");
+        body.push("the fox ran").await?;
+        body.mark(4..7, "bold", &true.into()).await?;
+        let marked = body.spans()?;
+        board.keep_undo(100).await?;
+        step(&board, 2, 7, "")?;
+        if is_explicit {
+            body.compact().await?;
+        } else {
+            // Undoing this deletes enough to make a compaction due.
+            step(&board, 0, 0, &"pasted ".repeat(100))?;
+            board.undo().await?;
+        }
+        board.undo().await?;
+        assert_eq!(body.spans()?, marked, "explicit: {is_explicit}");
+    }
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn undo_leaves_the_letters_of_others_and_restores_a_shared_deletion_once() -> Result<()> {
     let net = rejoin::testing::network(2).await?;

@@ -118,6 +118,12 @@ impl UndoStack {
         (undoable, self.sizes.len() - undoable)
     }
 
+    /// Whether there are acts, and the running transaction will not be undone before them.
+    #[inline]
+    pub(crate) fn is_bypassed(&self) -> bool {
+        !self.sizes.is_empty() && (self.limit == 0 || self.reverting.is_some())
+    }
+
     /// Returns the next act to revert. The next [recorded](Self::record) transaction replaces it.
     pub(crate) fn begin_revert<S: Store>(
         &mut self,

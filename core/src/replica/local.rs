@@ -74,6 +74,7 @@ impl<S: Store> Space<S> {
         let reader = Reader { overlay: &self.overlay, wall_ms: now.wall_ms };
         let mut transaction = Transaction::new(reader, first, time, &mut self.local.staged);
         transaction.keeps_undo = self.undo.limit > 0;
+        transaction.bypasses_undo = self.undo.is_bypassed();
         transaction.is_revocable = self.permissions.writers.is_some();
         let result = write(&mut transaction);
         let Transaction { names, edits, .. } = transaction;

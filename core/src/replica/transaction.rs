@@ -37,6 +37,7 @@ pub struct Transaction<'a, S> {
     /// See [`WriteRows::note_edit`] and [`WriteRows::note_letters`].
     pub(super) edits: Vec<Option<Did>>,
     pub(super) keeps_undo: bool,
+    pub(super) bypasses_undo: bool,
     pub(super) is_revocable: bool,
 }
 
@@ -49,8 +50,22 @@ impl<'a, S: Store> Transaction<'a, S> {
         staged: &'a mut RowMap<Staged>,
     ) -> Self {
         staged.clear();
-        let (dropped, forces, recent, names, edits, keeps_undo, is_revocable) = Default::default();
-        Self { reader, dot, time, staged, dropped, forces, recent, names, edits, keeps_undo, is_revocable }
+        let (dropped, forces, recent, names, edits, keeps_undo, bypasses_undo, is_revocable) =
+            Default::default();
+        Self {
+            reader,
+            dot,
+            time,
+            staged,
+            dropped,
+            forces,
+            recent,
+            names,
+            edits,
+            keeps_undo,
+            bypasses_undo,
+            is_revocable,
+        }
     }
 
     /// The rows that changed last before this transaction, and those that it has written.
@@ -283,6 +298,10 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
 
     fn keeps_undo(&self) -> bool {
         self.keeps_undo
+    }
+
+    fn bypasses_undo(&self) -> bool {
+        self.bypasses_undo
     }
 
     fn note_letters(&mut self, key: RowKey, letters: Payload) {

@@ -177,6 +177,11 @@ pub trait WriteRows: ReadRows {
         false
     }
 
+    /// Whether earlier transactions can be undone while this one stays. It must then keep the rows that their undo needs.
+    fn bypasses_undo(&self) -> bool {
+        false
+    }
+
     /// Reports letters of a text to the undo history. The element of `key` is 1 if they were inserted, and 0 if they were deleted.
     fn note_letters(&mut self, _key: RowKey, _letters: Payload) {}
 }

@@ -58,7 +58,10 @@ impl LoadedText {
         self.put_rows(rows, Class::Page, pages)?;
         self.put_rows(rows, Class::Note, notes)?;
         self.count_notes();
-        self.remove_empty_marks(rows)?;
+        // An undo may restore the letters of an empty mark.
+        if !rows.bypasses_undo() {
+            self.remove_empty_marks(rows)?;
+        }
         Ok(has_more)
     }
 
