@@ -10,8 +10,8 @@
 //! | row | what is written |
 //! |---|---|
 //! | counter | each unsynced amount is added again, because totals under an old id would be ignored |
-//! | reset of a counter | its union with concurrent resets, whatever their times |
 //! | bounded counter | the same, without checking rights; unsynced transfers of rights stay with the old id |
+//! | reset of a counter | its union with concurrent resets, whatever their times |
 //! | any other | the payload, unless the current value is newer or equal |
 
 use std::cmp::Reverse;

@@ -118,7 +118,7 @@ impl UndoStack {
         (undoable, self.sizes.len() - undoable)
     }
 
-    /// Whether there are acts, and the running transaction will not be undone before them.
+    /// Whether an undo can skip the running transaction and revert earlier acts.
     #[inline]
     pub(crate) fn is_bypassed(&self) -> bool {
         !self.sizes.is_empty() && (self.limit == 0 || self.reverting.is_some())

@@ -77,7 +77,7 @@ impl<'a, S: Store> Carried<'a, S> {
         Ok(stays)
     }
 
-    /// Leaves the amount in a note or a total of the old id out of the new total, although the store does not hold it.
+    /// Subtracts an amount from the new total. The amount is a note or a total of the old id that is not in the store.
     pub(crate) fn exclude(&mut self, key: &RowKey, amount: Payload) -> Result<(), StoreError> {
         let old = self.rename.old;
         let is_old = self.carry.named(key).is_some_and(|(id, _)| id == old);

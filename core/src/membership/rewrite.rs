@@ -106,7 +106,7 @@ impl<S: Store> Space<S> {
         Ok(RevokedWrites { records, changes, spent })
     }
 
-    /// Turns each write that a valid delta has removed or replaced into a removal of what it had replaced itself.
+    /// Turns a write into a removal if a valid delta has killed it. The entries that the write had replaced then stay dead too.
     fn apply_valid_kills(&self, last: &mut LastWrites) -> Result<(), StoreError> {
         let mut puts: BTreeMap<Dot, RowKey> = BTreeMap::new();
         puts.extend(last.iter().filter_map(|(key, entry)| Some((entry.as_ref()?.dot, key.clone()))));

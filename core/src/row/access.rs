@@ -177,7 +177,7 @@ pub trait WriteRows: ReadRows {
         false
     }
 
-    /// Whether earlier transactions can be undone while this one stays. It must then keep the rows that their undo needs.
+    /// Whether an undo can skip this transaction and revert earlier ones. This transaction must then keep the rows that such an undo needs.
     fn bypasses_undo(&self) -> bool {
         false
     }

@@ -12,7 +12,7 @@ use crate::row::{DataError, Kind, Payload, RowKey};
 
 /// Drops the deletions from sorted changes of rows: removed rows, and the deleted letters that pages and notes state.
 ///
-/// Letters that these changes both insert and delete stay away. The others get new pages, so that no stored row is replaced.
+/// Letters that these changes both insert and delete are left out. The other letters get new pages, so that no stored row is replaced.
 pub(crate) fn without_deletions(
     changes: Vec<(RowKey, Option<Payload>)>,
 ) -> Result<Vec<(RowKey, Option<Payload>)>, DataError> {

@@ -369,7 +369,7 @@ fn gates() -> [Gate; 2] {
 }
 
 #[test]
-fn a_stranger_gets_no_records_whatever_it_asks() {
+fn a_stranger_can_ask_only_for_the_chain() {
     // `Ask`, then `Have`, `Give` and `Publish` without content.
     const REQUESTS: [&[u8]; 4] = [&[0xff, 2], &[0xff, 4, 0], &[0xff, 5, 0, 0], &[0xff, 7, 0]];
     let (mut ada, mut stranger) = (End::new(OWNER, &begun()), End::new(8, &begun()));

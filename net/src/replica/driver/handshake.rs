@@ -42,7 +42,7 @@ pub(super) fn receive(out: &mut Outputs, session: SessionId, frame: Vec<u8>) -> 
     let (now, mut state) = (out.shared.clock.now(), out.shared.state());
     let steps = state.closed.as_mut().map(|closed| gate.receive(&mut closed.here(now.wall_ms), &frame));
     let steps = steps.unwrap_or_else(|| vec![Step::Refuse(Refusal::Stranger)]);
-    // Under the same lock, or the app could see a role that the engine does not grant yet.
+    // Apply new records under the same lock. Otherwise the app could see its role before the engine allows it to write.
     if steps.iter().any(|step| matches!(step, Step::News(records) if !records.is_empty())) {
         state.apply_members(now);
     }
