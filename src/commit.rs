@@ -25,16 +25,25 @@ use crate::{Quorum, Result};
 /// # Ok(())
 /// # }
 /// ```
+///
+/// A write that changes nothing waits for the changes that it saw. So a retry never reports more than its first
+/// attempt has reached.
 #[must_use = "await it to know that the change is on disk, or call .detach()"]
 #[derive(Debug)]
 pub struct Commit<T> {
     outcome: Result<(T, Option<Written>)>,
+    /// There was nothing to write.
+    is_empty: bool,
     replica: Replica,
 }
 
 impl<T> Commit<T> {
-    pub(crate) fn new(replica: &Replica, outcome: Result<(T, Option<Written>)>) -> Self {
-        Self { outcome, replica: replica.clone() }
+    pub(crate) fn new(replica: &Replica, mut outcome: Result<(T, Option<Written>)>) -> Self {
+        let is_empty = matches!(outcome, Ok((_, None)));
+        if let Ok((_, written @ None)) = &mut outcome {
+            *written = replica.seen_so_far();
+        }
+        Self { outcome, is_empty, replica: replica.clone() }
     }
 
     /// Returns the result of the write, or `None` if the write failed.
@@ -47,10 +56,7 @@ impl<T> Commit<T> {
         self.outcome.is_ok()
     }
 
-    /// Returns whether the write changed anything.
-    ///
-    /// Writing values that are already there changes nothing. Awaiting such a write waits for the changes that stored
-    /// them.
+    /// Returns whether the write changed anything. Writing values that are already there changes nothing.
     pub fn is_change(&self) -> bool {
         self.outcome.as_ref().is_ok_and(|(_, written)| written.as_ref().is_some_and(Written::is_change))
     }
@@ -61,7 +67,7 @@ impl<T> Commit<T> {
     /// change is on this device's disk. Returns `None` if there was nothing to write, or if the write failed.
     pub fn token(&self) -> Option<Token> {
         let (_, written) = self.outcome.as_ref().ok()?;
-        written.as_ref().map(Written::token)
+        written.as_ref().filter(|_| !self.is_empty).map(Written::token)
     }
 
     /// Returns the result without waiting for the disk. Fails only if the write failed in memory.
@@ -69,8 +75,8 @@ impl<T> Commit<T> {
         self.outcome.map(|(value, _)| value)
     }
 
-    /// Waits, with no timeout, until `others` directly connected devices have stored the change. Returns a token like
-    /// [`Commit::token`].
+    /// Waits, with no timeout, until `others` directly connected devices have stored the change. Returns a token for
+    /// what they have stored, or `None` in a space without changes.
     pub async fn held(self, others: usize) -> Result<Option<Token>> {
         let (_, written) = self.outcome?;
         let Some(written) = written else { return Ok(None) };

@@ -128,15 +128,9 @@ impl Terms {
             }
             Ok(is_first)
         });
-        let (is_first, token) = match commit.token() {
-            Some(token) => (commit.await?, token),
-            // A retry writes nothing, and its first attempt may still be on the way to the disk.
-            None => {
-                let (is_first, token) = (commit.detach()?, space.token()?);
-                space.settled().await?;
-                (is_first, token)
-            }
-        };
+        // A retry writes nothing, so it answers with a token that covers its first attempt.
+        let token = commit.token().map_or_else(|| space.token(), Ok)?;
+        let is_first = commit.await?;
         let confirmed = match self.confirm {
             Some(quorum) => space.confirmed_by(&token, quorum, self.within).await,
             None => Ok(()),

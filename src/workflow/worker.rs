@@ -12,7 +12,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
-use std::future::Future;
+use std::future::{Future, ready};
 use std::ops::ControlFlow;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -39,7 +39,7 @@ use super::retry::RetryPolicy;
 use super::worker_presence::{Seat, other_workers};
 use super::{shared, until_closed};
 use crate::handles::typed;
-use crate::{Commit, Queue, Result};
+use crate::{Queue, Result};
 
 /// The pause after a start or a change of workers. Presence and changes need about a second to arrive.
 const REST: Duration = Duration::from_secs(2);
@@ -133,8 +133,9 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Queue<T> {
         }
     }
 
-    fn claim(&self, wanted: &Wanted<'_>) -> Commit<Found<T>> {
-        self.0.write(|view, tx| {
+    /// Claims at once. The future waits for the disk, unless there was no job.
+    fn claim(&self, wanted: &Wanted<'_>) -> Claiming<T> {
+        let commit = self.0.write(|view, tx| {
             let (jobs, mut again) = self.open_jobs(view, tx, wanted)?;
             let mut claimed = Vec::new();
             let is_some = !jobs.is_empty();
@@ -145,7 +146,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Queue<T> {
                 again = Some(Duration::ZERO);
             }
             Ok(Found { jobs: claimed, again })
-        })
+        });
+        if commit.is_change() { commit.into_future() } else { Box::pin(ready(commit.detach())) }
     }
 
     /// Returns the available jobs, and the time until more may become available.
@@ -290,7 +292,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Worker<T> {
             policy: self.policy,
             workers: Some((&self.own, &self.workers)),
         };
-        Ok(Some(self.queue.claim(&wanted).into_future()))
+        Ok(Some(self.queue.claim(&wanted)))
     }
 
     /// Returns the present workers of this queue, including this device.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use rejoin::testing::network;
-use rejoin::{Error, Grant, Node, Quorum};
+use rejoin::{Commit, Error, Grant, Node, Quorum, Space};
 
 use crate::{PATIENCE, folder, node};
 
@@ -27,6 +27,33 @@ async fn a_node_in_memory_confirms_nothing() {
     for node in [ada, bo] {
         node.close().await.expect("closed");
     }
+}
+
+/// Regression: the retry had nothing to write, and was confirmed at once although no other device had the change.
+#[tokio::test(start_paused = true)]
+async fn a_retry_is_not_confirmed_before_its_first_attempt() -> rejoin::Result<()> {
+    let writes: [fn(&Space) -> Commit<()>; 4] = [
+        |board| board.map::<u8, u8>("cards").remove(&1),
+        |board| board.map::<u8, u8>("cards").clear(),
+        |board| board.batch(|batch| batch.once("order-17").map(drop)),
+        |board| board.text("note").set("plan"),
+    ];
+    for write in writes {
+        let net = network(2).await?;
+        let board = net.create("board").await?.remove(0);
+        board.map::<u8, u8>("cards").put(1, 1).confirmed(1, PATIENCE).await?;
+        net.cut(0, 1);
+        for is_first in [true, false] {
+            let commit = write(&board);
+            assert_eq!((commit.is_change(), commit.token().is_some()), (is_first, is_first));
+            let outcome = commit.confirmed(1, SOON).await;
+            assert!(matches!(outcome, Err(Error::NotConfirmed { got: 0, .. })), "{outcome:?}");
+        }
+        net.heal(0, 1);
+        write(&board).confirmed(1, PATIENCE).await?;
+        net.close().await?;
+    }
+    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,7 @@ use rejoin_forms::Mistake;
 use rejoin_forms::batch::read;
 use serde_json::json;
 
-use super::confirm::settle_once;
+use super::confirm::settle;
 use super::resolve;
 use crate::answer::Answer;
 use crate::arguments::{self, Receipt};
@@ -32,7 +32,7 @@ pub(super) async fn batch(
         }
         Ok(is_first)
     });
-    let is_first = settle_once(&space, commit, receipt, answer).await?;
+    let is_first = settle(commit, receipt, answer).await?;
     let mut said = json!({ "acts": if is_first { count } else { 0 } });
     if once.is_some() {
         said["done_before"] = (!is_first).into();

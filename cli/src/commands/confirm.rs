@@ -21,21 +21,6 @@ pub(super) async fn settle<T: Send + 'static>(
     })
 }
 
-/// Like [`settle`], for a commit that says whether its idempotency key was new. A retry waits for the first attempt.
-pub(super) async fn settle_once(
-    space: &Space,
-    commit: Commit<bool>,
-    receipt: Receipt,
-    answer: &mut Answer<'_>,
-) -> Result<bool, Failure> {
-    let is_first = settle(commit, receipt, answer).await?;
-    if !is_first {
-        space.settled().await?;
-        confirm_all(space, receipt).await?;
-    }
-    Ok(is_first)
-}
-
 /// Waits until all changes of a space are confirmed. For commands with several transactions.
 pub(super) async fn confirm_all(space: &Space, receipt: Receipt) -> Result<(), Error> {
     let Some((quorum, within)) = receipt else { return Ok(()) };

@@ -9,7 +9,7 @@ use rejoin_forms::feed::Authors;
 use rejoin_forms::words::map_key;
 use serde_json::json;
 
-use super::confirm::{settle, settle_once};
+use super::confirm::settle;
 use super::resolve::{self, target, value};
 use crate::answer::Answer;
 use crate::arguments::{Counter, Map, Receipt, Register, Set};
@@ -35,7 +35,7 @@ pub(super) async fn counter(
                 }
                 Ok(is_first)
             });
-            said["done_before"] = (!settle_once(&space, add, receipt, answer).await?).into();
+            said["done_before"] = (!settle(add, receipt, answer).await?).into();
         }
         Counter::Add { n, once: None, .. } => settle(counter.add(*n), receipt, answer).await?,
         Counter::Get { .. } => {}

@@ -263,11 +263,10 @@ impl Text {
 
     /// Makes a plan, and writes it in as many transactions as it needs.
     fn in_steps(&self, make: &dyn Fn(&mut TextWriter<'_, '_>) -> Result<Plan>) -> Commit<()> {
-        let (mut plan, mut last) = (None, self.commit(Ok(((), None))));
-        let mut is_due = false;
-        while last.is_made() && plan.as_ref().is_none_or(|plan: &Plan| !plan.is_done()) {
-            let step = self.edit(|writer| {
-                let plan = match &mut plan {
+        let (mut plan, mut is_due) = (None, false);
+        let mut step = |plan: &mut Option<Plan>| {
+            self.edit(|writer| {
+                let plan = match plan {
                     Some(plan) => plan,
                     None => plan.insert(make(writer)?),
                 };
@@ -276,8 +275,11 @@ impl Text {
                 }
                 is_due = writer.loaded.needs_compaction();
                 Ok(())
-            });
-            last = later(last, step);
+            })
+        };
+        let mut last = step(&mut plan);
+        while last.is_made() && plan.as_ref().is_some_and(|plan| !plan.is_done()) {
+            last = later(last, step(&mut plan));
         }
         self.compact_after(last, is_due)
     }

@@ -201,6 +201,11 @@ impl Replica {
         })
     }
 
+    /// Stands for all changes that are visible now. `None` if there are none, or if the replica is closed.
+    pub fn seen_so_far(&self) -> Option<Written> {
+        self.shared.state().unchanged()
+    }
+
     /// `write` also returns whether it dropped unchanged rows.
     fn keep<T, E: From<WriteError>>(
         &self,
