@@ -97,9 +97,13 @@ impl<T: Serialize + DeserializeOwned + 'static> Claimed<T> {
     /// # }
     /// ```
     ///
-    /// You can also pass it to an external service as an *idempotency key*.
+    /// You can also pass it to an external service as an *idempotency key*. No other job has it, in any queue or space.
     pub fn key(&self) -> String {
-        format!("job/{}", self.id)
+        if !self.id.is_keyed() {
+            return format!("job/{}", self.id);
+        }
+        let queue = self.queue.0.view().map(|view| view.object().prefix()).unwrap_or_default();
+        format!("job/{}", blake3::hash(&[&self.queue.0.space.id().0, queue, self.id.as_bytes()].concat()))
     }
 }
 

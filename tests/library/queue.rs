@@ -1,6 +1,6 @@
 //! Work queues and reactions on real nodes, connected and partitioned.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -252,4 +252,30 @@ async fn a_job_that_kills_each_worker_becomes_a_dead_letter() -> rejoin::Result<
     }
     assert!(queue.dead_letters()?[0].trouble.as_ref().is_some_and(|why| why.contains("begun 2 times")));
     Ok(())
+}
+
+/// Regression: these jobs all had one key, so only the first took effect.
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_under_one_key_differ_between_queues_and_spaces_and_not_between_devices() -> rejoin::Result<()> {
+    let net = network(2).await?;
+    let shops = [net.create("north").await?, net.create("south").await?];
+    net.cut(0, 1);
+    let mut keys = [BTreeSet::new(), BTreeSet::new()];
+    for (device, shop) in shops.iter().flat_map(|shops| shops.iter().enumerate()) {
+        let queues = ["mails", "invoices"].map(|path| shop.queue::<u32>(path));
+        let order = shop.batch(|batch| {
+            assert!(batch.once("order-17")?);
+            queues.iter().for_each(|queue| batch.enqueue(queue, 17, Terms::default()));
+            Ok(())
+        });
+        order.await?;
+        for queue in queues {
+            keys[device].insert(queue.take(PATIENCE).await?.expect("a job").key());
+        }
+    }
+    assert_eq!((keys[0].len(), &keys[0]), (4, &keys[1]));
+    let other = shops[0][0].queue::<u32>("other");
+    let id = other.push(1).await?;
+    assert_eq!(other.take(PATIENCE).await?.expect("a job").key(), format!("job/{id}"), "as in 0.1.0");
+    net.close().await
 }

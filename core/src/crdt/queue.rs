@@ -77,6 +77,11 @@ impl JobId {
         Self::new(priority, 0, key.cut())
     }
 
+    /// Whether the id comes from a key. Other queues and other spaces may then have a job with the same id.
+    pub fn is_keyed(&self) -> bool {
+        self.0[1..9] == [0; 8]
+    }
+
     /// The priority of the job. Higher priorities go first, and the default is 0.
     pub const fn priority(&self) -> i8 {
         !(self.0[0] ^ 0x80).cast_signed()
