@@ -104,6 +104,9 @@ pub enum Error {
         "the key `{0}` was used for different writes, and each try must do the same: use a new key; nothing was written"
     )]
     OnceDiffers(String),
+    /// Two steps of a saga have this name.
+    #[error("the saga has two steps `{0}`: give each step its own name")]
+    StepTwice(String),
     /// The file of a space cannot be opened.
     #[cfg(not(target_family = "wasm"))]
     #[error(transparent)]

@@ -30,6 +30,7 @@ mod receipts;
 mod relayed;
 mod removed;
 mod reopening;
+mod saga_schedules;
 mod sagas;
 mod salvage;
 mod services;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use rejoin::testing::network;
-use rejoin::{Runner, SagaState, Space, Trouble};
+use rejoin::testing::{Network, network};
+use rejoin::{Error, Runner, SagaState, Space, Trouble, Value};
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
@@ -105,6 +105,64 @@ async fn a_completed_step_is_compensated_after_another_device_gave_up() {
             running.await.expect("no panic").expect("with its node");
         }
     }
+}
+
+/// Bo is offline and retries a step, while Ada completes the saga. Returns Bo's record as it is stored.
+async fn complete_while_bo_retries(net: &Network, offices: &[Space]) -> rejoin::Result<Value> {
+    offices[0].sagas("trips").start("trip", "Ada".to_owned()).await?;
+    net.settle(offices).await?;
+    net.cut(0, 1);
+    let (seats, hour) = (Seats::default(), Duration::from_secs(3600));
+    tokio::spawn(runner(&offices[0], &seats, Some(&Arc::new(Semaphore::new(1)))).run(1));
+    tokio::spawn(runner(&offices[1], &seats, None).tries(8).pauses(hour, hour).run(1));
+    let jobs = offices[1].queue::<String>("trips/jobs");
+    until("Bo to fail", || jobs.jobs().expect("read")[0].trouble.is_some()).await;
+    until("Ada to have a seat", || state(&offices[0]) == SagaState::Done).await;
+    Ok(offices[1].map::<String, Value>("trips").get("trip")?.expect("it was begun"))
+}
+
+/// Regression: only Ada's record expired. After a week, Bo's record showed again, and the saga was running for ever.
+#[tokio::test(start_paused = true)]
+async fn all_records_of_a_finished_saga_expire() -> rejoin::Result<()> {
+    let net = network(2).await?;
+    let offices = net.create("office").await?;
+    let unfinished = complete_while_bo_retries(&net, &offices).await?;
+    net.heal(0, 1);
+    net.settle(&offices).await?;
+    let records = offices[0].map::<String, Value>("trips");
+    let all =
+        || records.conflicts("trip").expect("read").into_iter().chain(records.get("trip").expect("read"));
+    until("Bo's record to be replaced", || all().all(|record| record != unfinished)).await;
+    assert!(records.expires("trip")?.is_some() && state(&offices[0]) == SagaState::Done);
+    net.close().await
+}
+
+/// Regression: the saga was running for ever, and could not be closed.
+#[tokio::test(start_paused = true)]
+async fn a_saga_is_stuck_if_a_device_returns_after_the_outcome_has_expired() -> rejoin::Result<()> {
+    let net = network(2).await?;
+    let offices = net.create("office").await?;
+    complete_while_bo_retries(&net, &offices).await?;
+    // A week later, Ada's device removes its record.
+    offices[0].map::<String, Value>("trips").remove("trip").await?;
+    net.heal(0, 1);
+    net.settle(&offices).await?;
+    let is_stuck = |office| matches!(state(office), SagaState::Stuck(why) if why.contains("has expired"));
+    until("both to ask for an operator", || offices.iter().all(is_stuck)).await;
+    assert!(offices[0].sagas::<String>("trips").close("trip").await?);
+    until("both to be closed", || offices.iter().all(|office| state(office) == SagaState::Closed)).await;
+    net.close().await
+}
+
+/// Regression: the second step was skipped, and the saga was reported as done.
+#[tokio::test(start_paused = true)]
+async fn two_steps_with_one_name_are_refused() -> rejoin::Result<()> {
+    let (_node, office) = alone().await?;
+    let twice =
+        runner(&office, &Seats::default(), None).step("seat", |_| async { Ok(()) }, |_| async { Ok(()) });
+    let refused = timeout(PATIENCE, twice.run(1)).await.expect("at once");
+    assert!(matches!(&refused, Err(Error::StepTwice(name)) if name == "seat"), "{refused:?}");
+    Ok(())
 }
 
 /// Regression: one bad row stopped all runners, and an undo reverted a saga to a state that no runner resumed.

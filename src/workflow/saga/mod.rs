@@ -32,6 +32,8 @@ use record::Record;
 
 /// How long the record of a finished saga is kept.
 const SHOWN: Duration = Duration::from_secs(7 * 24 * 3600);
+/// Why a saga is stuck if it has work left and no job.
+const OUTCOME_EXPIRED: &str = "another device has ended this saga, and its outcome has expired: check the services, then close or resume it";
 
 /// Starts and inspects the sagas at a path. [`Sagas::runner`] runs their steps, on this or any other device.
 ///
@@ -168,7 +170,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Sagas<T> {
         Watch::on_rows(self.space.replica(), is_own, move || sagas.state(&id))
     }
 
-    /// Retries the failed compensation of a stuck saga. Returns `false` if the saga is not stuck.
+    /// Continues a stuck saga, and retries its failed compensation. Returns `false` if the saga is not stuck.
     pub fn resume(&self, id: &str) -> Commit<bool> {
         self.change_stuck(id, |record| {
             record.stuck = None;
@@ -208,7 +210,22 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Sagas<T> {
         Ok(self.read_all(batch, id)?.map(|(record, _)| record))
     }
 
-    /// Like `read`, and also returns whether the saga has lost its job; see [`Record::joined`].
+    /// Repairs a saga that two devices have continued concurrently. Devices that both do this write the same record,
+    /// and then stop.
+    fn repair(&self, batch: &mut Batch<'_, '_>, id: &str) -> Result<()> {
+        let Some((mut record, is_due)) = self.read_all(batch, id)? else { return Ok(()) };
+        if is_due {
+            return self.write(batch, id, record);
+        }
+        let job = self.job(id, record.round);
+        if record.goes_on() && self.jobs.0.view()?.get(batch.rows(), &job)?.is_none() {
+            record.stuck = Some(OUTCOME_EXPIRED.into());
+            return self.write(batch, id, record);
+        }
+        Ok(())
+    }
+
+    /// Like `read`, and also returns whether the record must be written; see [`Record::joined`].
     fn read_all(&self, batch: &mut Batch<'_, '_>, id: &str) -> Result<Option<(Record, bool)>> {
         let view = self.records.0.in_batch(&self.space)?;
         let all = view.get(batch.rows(), id)?.into_iter().chain(view.conflicts(batch.rows(), id)?);
@@ -220,11 +237,10 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Sagas<T> {
         let queue = self.jobs.0.in_batch(&self.space)?;
         batch.check(queue.object())?;
         let (round, goes_on) = (record.round, record.goes_on());
-        // A stuck saga does not expire: it waits for an operator.
-        if goes_on || matches!(record.state(), SagaState::Stuck(_)) {
-            batch.put(&self.records, id.to_owned(), record);
-        } else {
+        if record.is_over() {
             batch.put_for(&self.records, id.to_owned(), record, SHOWN);
+        } else {
+            batch.put(&self.records, id.to_owned(), record);
         }
         if goes_on {
             queue.push_once(batch.rows(), &self.key(id, round), id, &Terms::default())?;

@@ -80,8 +80,8 @@ pub enum SagaState {
     Undoing(String),
     /// A step failed for this reason, and all compensations have finished.
     Undone(String),
-    /// A compensation failed for this reason. An operator must call [`Sagas::resume`](super::Sagas::resume) or
-    /// [`Sagas::close`](super::Sagas::close).
+    /// The saga cannot go on for this reason, such as a failed compensation. An operator must call
+    /// [`Sagas::resume`](super::Sagas::resume) or [`Sagas::close`](super::Sagas::close).
     Stuck(String),
     /// An operator has ended the saga manually.
     Closed,
@@ -103,26 +103,36 @@ impl Record {
         matches!(self.state(), SagaState::Running | SagaState::Undoing(_))
     }
 
+    /// Whether the saga needs neither a runner nor an operator. Only such a record expires.
+    pub(super) fn is_over(&self) -> bool {
+        matches!(self.state(), SagaState::Done | SagaState::Undone(_) | SagaState::Closed)
+    }
+
     pub(super) fn state(&self) -> SagaState {
         match (&self.stuck, &self.turned) {
             _ if self.is_closed => SagaState::Closed,
+            // Another device may have finished the compensation that got stuck here.
+            (_, Some(why)) if !self.has_effects() => SagaState::Undone(why.clone()),
             (Some(why), _) => SagaState::Stuck(why.clone()),
-            (None, Some(why)) if self.has_effects() => SagaState::Undoing(why.clone()),
-            (None, Some(why)) => SagaState::Undone(why.clone()),
+            (None, Some(why)) => SagaState::Undoing(why.clone()),
             (None, None) if self.is_complete => SagaState::Done,
             (None, None) => SagaState::Running,
         }
     }
 
-    /// Merges concurrent records, given newest first. Also returns whether the result must be written with a new job.
-    /// That is the case if work remains, but one record had finished and removed the job.
+    /// Merges concurrent records, given newest first. Also returns whether the result must be written:
+    ///
+    /// * Work remains, but one record had finished and removed the job. The result gets a new job.
+    /// * No runner will write again, and only some of the records expire. The others would then show again.
     pub(super) fn joined(records: Vec<Self>) -> Option<(Self, bool)> {
         let rounds: Vec<(u32, bool)> =
             records.iter().map(|record| (record.round, record.goes_on())).collect();
+        let is_mixed = records.iter().any(Self::is_over) && !records.iter().all(Self::is_over);
         let mut record = records.into_iter().reduce(Self::join)?;
         let is_dropped = record.goes_on() && rounds.contains(&(record.round, false));
         record.round += u32::from(is_dropped);
-        Some((record, is_dropped))
+        let is_due = is_dropped || (is_mixed && !record.goes_on());
+        Some((record, is_due))
     }
 
     /// Merges an older concurrent record into this one. Each step gets the later stage. If either record rolls back,
@@ -186,6 +196,18 @@ mod tests {
         for records in [vec![one.clone()], vec![one.clone(), one.clone()], vec![one, other]] {
             let (joined, is_dropped) = Record::joined(records).expect("some");
             assert_eq!((joined.round, is_dropped), (0, false));
+        }
+    }
+
+    #[test]
+    fn a_compensation_that_another_device_has_finished_is_not_stuck() {
+        let [mut stuck, mut undone] = [Stage::Done, Stage::Undone].map(|stage| record(&[("seat", stage)]));
+        (stuck.turned, undone.turned) = (Some("no room".into()), Some("no room".into()));
+        stuck.stuck = Some("no internet".into());
+        for records in [vec![stuck.clone(), undone.clone()], vec![undone, stuck]] {
+            let (joined, is_due) = Record::joined(records).expect("two");
+            assert_eq!((joined.state(), is_due), (SagaState::Undone("no room".into()), true));
+            assert!(!Record::joined(vec![joined.clone(), joined]).expect("two").1, "two devices wrote it");
         }
     }
 

@@ -1,6 +1,6 @@
 //! The runner, which executes the steps and the compensations of sagas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{self, Display};
 use std::future::Future;
 use std::pin::Pin;
@@ -169,7 +169,14 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Runner<T> {
     }
 
     /// Runs sagas, `most` at a time, until the node is closed.
+    ///
+    /// # Errors
+    /// [`Error::StepTwice`] if two steps have the same name.
     pub async fn run(self, most: usize) -> Result<()> {
+        let mut names = BTreeSet::new();
+        if let Some(step) = self.steps.iter().find(|step| !names.insert(&step.name)) {
+            return Err(Error::StepTwice(step.name.clone()));
+        }
         let worker = self.sagas.jobs.worker()?.lease(self.lease).tries(u32::MAX);
         let worker = worker.pauses(self.pauses[0], self.pauses[1]);
         let this = Arc::new(self);
@@ -316,8 +323,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Runner<T> {
         ended.await
     }
 
-    /// Repairs sagas that two devices continued concurrently. If one completed what the other rolled back, the
-    /// remaining compensations have no job.
+    /// Checks all sagas, and then each that changes, for a [repair](Sagas::repair).
     async fn tend(&self) -> Result<()> {
         let sagas = &self.sagas;
         let mut news = sagas.space.news();
@@ -329,11 +335,8 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Runner<T> {
                 None => sagas.ids()?,
             };
             for id in ids {
-                let is_one = sagas.space.read(|rows| Ok(view.conflicts(rows, id.as_str())?.is_empty()))?;
-                if is_one {
-                    continue;
-                }
-                match self.reconcile(&id).await {
+                let repair = sagas.space.work(|batch| sagas.repair(batch, &id));
+                match if repair.is_change() { repair.await } else { repair.detach() } {
                     // Leave an unreadable record, such as one of a newer version, to the runners that can read it.
                     Ok(()) | Err(Error::Data(_)) => {}
                     Err(error) => return Err(error),
@@ -350,16 +353,5 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Runner<T> {
                 Ok(_) => Some(Vec::new()),
             };
         }
-    }
-
-    /// Writes the merged record with a new job, but only if work remains and the old job is gone. Devices that do this
-    /// concurrently write the same record, and then stop.
-    async fn reconcile(&self, id: &str) -> Result<()> {
-        let sagas = &self.sagas;
-        let write = sagas.space.work(|batch| match sagas.read_all(batch, id)? {
-            Some((record, true)) => sagas.write(batch, id, record),
-            _ => Ok(()),
-        });
-        write.await
     }
 }
