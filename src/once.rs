@@ -62,6 +62,7 @@ impl Batch<'_, '_> {
     /// * [`Batch::insert`], [`Batch::put`], [`Batch::set`] and [`Batch::flag`] write the same row both times. Each
     ///   attempt is still a normal write, so the later one competes with what other devices wrote after the first.
     /// * [`Batch::append`] gives two entries, because the position of an entry depends on its writer's clock.
+    /// * A change of a bounded counter, and an insertion into a text, take effect twice too.
     /// * [`Batch::rows`]: the result depends on your view.
     ///
     /// **Every attempt must do the same writes in the same order.** If two attempts differ, the newer one wins and

@@ -39,8 +39,8 @@ impl Space {
     ///
     /// **Each event takes effect exactly once**, on any number of devices and across crashes. The device stores its
     /// feed cursor only after the writes are on disk, so it misses no change. The writes use a [key](Batch::once) made
-    /// from the event id, so an event that is seen twice, or on two devices, counts once. `name` identifies the
-    /// reaction and must be the same on all devices.
+    /// from the event id, so an event that is seen twice, or on two devices, counts once. [`Batch::once`] lists the
+    /// writes that two devices would repeat. `name` identifies the reaction and must be the same on all devices.
     ///
     /// On the first run, and after a [gap](Step::Anew), all existing rows arrive as insertions. Each event therefore
     /// keeps a row of about 100 bytes, even when other keys are [removed](Space::forget_once). Without it, a new device
