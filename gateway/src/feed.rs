@@ -20,7 +20,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{OwnedSemaphorePermit, broadcast};
 use tokio::time::{Instant, sleep_until};
 
-use crate::call::{Call, PAGE_ROOM, long_read, token_of_read};
+use crate::call::{Call, PAGE_ROOM, check_path, long_read, token_of_read};
 use crate::clients::Client;
 use crate::problem::{Kind, Problem};
 use crate::reply::{self, Reply};
@@ -155,6 +155,7 @@ impl Reader {
         let mut authors = Authors::of(&self.space);
         // The rows of idempotency keys are no data.
         let data = changes.iter().filter(|change| change.kind != ObjectKind::ONCE);
+        let data = data.filter(|change| check_path(&change.path).is_ok());
         data.map(|change| feed::change(change, &mut authors).to_string()).collect::<Vec<_>>().join(",")
     }
 }

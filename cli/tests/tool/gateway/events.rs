@@ -50,6 +50,18 @@ fn a_stream_follows_changes_and_resumes_after_a_restart() {
     );
 }
 
+/// Regression: the feed showed the voters and the addresses of services, which every other route refuses.
+#[test]
+fn the_feed_leaves_out_the_paths_of_the_engine() {
+    let Hub { home, client, .. } = &Hub::open();
+    home.ask("map put board/rejoin/services/printer a 1");
+    let start = client.get("feed").ok();
+    home.ask("map put board/rejoin/services/printer b 2");
+    home.ask("map put board/tasks c 3");
+    let later = client.get(&format!("feed?since={}", start["cursor"].as_str().expect("a cursor"))).ok();
+    assert_eq!([changes(&start), changes(&later)], [json!([]), json!([["c", 3]])]);
+}
+
 /// A client that resumed in the middle of a snapshot would lack the rest of it for ever.
 #[test]
 fn only_the_last_event_of_a_snapshot_has_an_id() {
