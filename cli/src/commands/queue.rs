@@ -32,6 +32,9 @@ pub(super) async fn queue(
                 delay: Duration::from_secs(*delay),
                 time_to_live: ttl.map(Duration::from_secs),
             };
+            if ttl.is_some_and(|ttl| ttl <= *delay) {
+                answer.note("this job will expire before it may run: --ttl and --delay both count from now");
+            }
             let value = value(word)?;
             let id = settle(queue.push_with(value.clone(), terms), receipt, answer).await?;
             json!({ "id": id.to_string(), "value": value })

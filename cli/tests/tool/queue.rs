@@ -54,6 +54,8 @@ fn a_script_works_through_a_queue_with_and_without_a_running_node() {
 fn a_delay_and_a_lease_hold_a_job_back() {
     let home = Home::with_space("board");
     home.ask("queue push board/jobs later --delay 3600");
+    let never = home.line("queue push board/jobs never --delay 3600 --ttl 60");
+    assert!(never.code == 0 && never.err.contains("expire before it may run"), "{never:?}");
     home.ask("queue push board/jobs now");
     assert!(home.line("queue take board/jobs --lease 1").fine().starts_with("now\t"));
     wait_for("the lease to end", || home.line("queue take board/jobs").fine().starts_with("now\t"));
