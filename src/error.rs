@@ -268,8 +268,8 @@ pub enum Error {
     OtherSpace,
     /// Undo is turned off for this space.
     #[error(
-        "nothing is kept here to be taken back: say how many transactions to keep, with `Space::keep_undo` or \
-         `rejoin undo SPACE --keep 100`; those written from then on can be undone"
+        "undo is off for this space: turn it on with `Space::keep_undo` or \
+         `rejoin undo SPACE --keep 100`; later changes can then be undone"
     )]
     UndoOff,
     /// A backup could not be written or read.

@@ -289,6 +289,9 @@ Documents keep their history, and backups keep what they hold.")]
     The first query on some fields reads the whole map to build an index. This device then keeps the index up to date.")]
     Query(Query),
     /// Print the changes since a time or a cursor. It also prints the cursor for the next call.
+    #[command(after_help = "\
+Without --since, or with a cursor that is too old, it prints all rows. With --json, each of those lines has `\"anew\": true` \
+and the same cursor. Drop your state at the first of them, and keep the cursor only after the command has succeeded.")]
     Feed(Feed),
     /// Sync a space once with another device.
     Sync {

@@ -98,6 +98,7 @@ export class LwwMap<T, K extends string | number = string> extends Collection<ra
    * Fields that the function neither reads nor returns stay; `undefined` removes one.
    *
    * The whole value is written. Of two edits made apart the later one wins, and an edit beats a deletion that has not arrived yet.
+   * The new value does not expire: to keep a lifetime, use `set` with `ttl`.
    */
   edit(key: K, change: (value: T) => T): Commit<boolean> {
     const old = this.get(key);
