@@ -82,7 +82,8 @@ async function started(t, folder, ...words) {
   const child = spawn(process.execPath, words, { cwd: folder, env: NEXT_ENV, stdio: ["ignore", "pipe", "inherit"] });
   const gone = once(child, "close");
   t.after(async () => {
-    child.kill();
+    // After SIGTERM it would wait for the browser's spare connections, and the browser closes only after this.
+    child.kill("SIGKILL");
     await gone;
   });
   for await (const line of createInterface({ input: child.stdout })) {
