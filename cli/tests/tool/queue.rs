@@ -56,6 +56,8 @@ fn a_delay_and_a_lease_hold_a_job_back() {
     home.ask("queue push board/jobs later --delay 3600");
     let never = home.line("queue push board/jobs never --delay 3600 --ttl 60");
     assert!(never.code == 0 && never.err.contains("expire before it may run"), "{never:?}");
+    let in_time = home.line("queue push board/jobs soon --delay 3600 --ttl 3601");
+    assert!(in_time.code == 0 && !in_time.err.contains("expire"), "{in_time:?}");
     home.ask("queue push board/jobs now");
     assert!(home.line("queue take board/jobs --lease 1").fine().starts_with("now\t"));
     wait_for("the lease to end", || home.line("queue take board/jobs").fine().starts_with("now\t"));
