@@ -26,8 +26,8 @@ use crate::{Quorum, Result};
 /// # }
 /// ```
 ///
-/// A write that changes nothing waits for the changes that it saw. So a retry never reports more than its first
-/// attempt has reached.
+/// A write that changes nothing waits for the changes that it saw. So a retry succeeds only after its first
+/// attempt is saved or confirmed.
 #[must_use = "await it to know that the change is on disk, or call .detach()"]
 #[derive(Debug)]
 pub struct Commit<T> {

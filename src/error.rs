@@ -105,7 +105,7 @@ pub enum Error {
     )]
     OnceDiffers(String),
     /// Two steps of a saga have this name.
-    #[error("the saga has two steps `{0}`: give each step its own name")]
+    #[error("the saga has two steps named `{0}`: give each step its own name")]
     StepTwice(String),
     /// The file of a space cannot be opened.
     #[cfg(not(target_family = "wasm"))]

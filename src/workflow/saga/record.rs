@@ -80,7 +80,7 @@ pub enum SagaState {
     Undoing(String),
     /// A step failed for this reason, and all compensations have finished.
     Undone(String),
-    /// The saga cannot go on for this reason, such as a failed compensation. An operator must call
+    /// The saga cannot continue for this reason, such as a failed compensation. An operator must call
     /// [`Sagas::resume`](super::Sagas::resume) or [`Sagas::close`](super::Sagas::close).
     Stuck(String),
     /// An operator has ended the saga manually.
@@ -123,7 +123,7 @@ impl Record {
     /// Merges concurrent records, given newest first. Also returns whether the result must be written:
     ///
     /// * Work remains, but one record had finished and removed the job. The result gets a new job.
-    /// * No runner will write again, and only some of the records expire. The others would then show again.
+    /// * No runner will write again, and only some of the records expire. Later, only the unfinished ones would be left.
     pub(super) fn joined(records: Vec<Self>) -> Option<(Self, bool)> {
         let rounds: Vec<(u32, bool)> =
             records.iter().map(|record| (record.round, record.goes_on())).collect();

@@ -323,7 +323,7 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Runner<T> {
         ended.await
     }
 
-    /// Checks all sagas, and then each that changes, for a [repair](Sagas::repair).
+    /// [Repairs](Sagas::repair) sagas: all of them at the start, and later each one that changes.
     async fn tend(&self) -> Result<()> {
         let sagas = &self.sagas;
         let mut news = sagas.space.news();

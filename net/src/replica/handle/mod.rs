@@ -201,7 +201,7 @@ impl Replica {
         })
     }
 
-    /// Stands for all changes that are visible now. `None` if there are none, or if the replica is closed.
+    /// Returns a [`Written`] that covers all visible changes. `None` if there are none, or if the replica is closed.
     pub fn seen_so_far(&self) -> Option<Written> {
         self.shared.state().unchanged()
     }
