@@ -227,3 +227,52 @@ test("an editor handles typing, and changes at several positions at once", async
   await page.keyboard.up("Control");
   assert.ok(!(await page.evaluate(() => globalThis.elements[0].text())).includes("🏁"));
 });
+
+// Regression: Ctrl-Z did nothing in a textarea with a Russian layout, and CodeMirror ignored the undo of a menu.
+// Both reverted edits while they were read-only.
+test("undo works in any layout and from a menu, unless the editor is read-only", async (t) => {
+  for (const [path, widgets] of [["", textareas], ["editor", editors]]) {
+    const page = await start(t, path, widgets, true);
+    const seen = await page.evaluate(() => {
+      const [{ view, select, type }] = globalThis.elements;
+      const element = view?.contentDOM ?? document.querySelector("textarea");
+      const key = (key, code, keyCode) => element.dispatchEvent(new KeyboardEvent("keydown", { key, code, keyCode, ctrlKey: true, cancelable: true }));
+      const menu = (inputType) => element.dispatchEvent(new InputEvent("beforeinput", { inputType, cancelable: true }));
+      const lock = () => {
+        const { EditorState, StateEffect } = globalThis.rejoin;
+        if (view === undefined) element.readOnly = true;
+        else view.dispatch({ effects: StateEffect.appendConfig.of(EditorState.readOnly.of(true)) });
+      };
+      select(0, 0);
+      const acts = {
+        typed: () => type("!"),
+        russianUndo: () => key("я", "KeyZ", 90),
+        germanRedo: () => key("y", "KeyZ", 89),
+        menuUndo: () => menu("historyUndo"),
+        menuRedo: () => menu("historyRedo"),
+        lockedUndo: () => (lock(), key("z", "KeyZ", 90)),
+      };
+      return Object.entries(acts).map(([name, act]) => (act(), `${name} ${globalThis.boards[0].body.value[0]}`));
+    });
+    assert.deepEqual(seen, ["typed !", "russianUndo b", "germanRedo !", "menuUndo b", "menuRedo !", "lockedUndo !"], path);
+  }
+});
+
+// Regression: a filter of the app dropped a remote edit, and the user's next letters went to the wrong place.
+test("an editor's filters stop the user's edits, and not those of other devices", async (t) => {
+  const page = await start(t, "editor", editors, true);
+  const texts = await page.evaluate(async () => {
+    const { boards, elements, net, rejoin } = globalThis;
+    const [{ view, select, text, type }] = elements;
+    const protectsStart = rejoin.EditorState.changeFilter.of(({ changes }) => !changes.touchesRange(0));
+    view.dispatch({ effects: rejoin.StateEffect.appendConfig.of(protectsStart) });
+    await boards[1].body.insert(0, "remote ");
+    await net.settle(boards);
+    select(0, 0);
+    type("refused ");
+    select(text().length, text().length);
+    type("!");
+    return [text(), boards[0].body.value];
+  });
+  assert.deepEqual(texts, Array(2).fill("remote begin 👩‍👩‍👧‍👦\n<mark>!"));
+});

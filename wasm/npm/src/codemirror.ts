@@ -1,6 +1,6 @@
 /** Binds a text to a CodeMirror 6 editor. */
 import { Annotation, ChangeSet, Prec, Transaction, type Extension } from "@codemirror/state";
-import { Decoration, keymap, ViewPlugin, WidgetType, type DecorationSet, type EditorView, type PluginValue, type ViewUpdate } from "@codemirror/view";
+import { Decoration, EditorView, keymap, ViewPlugin, WidgetType, type DecorationSet, type PluginValue, type ViewUpdate } from "@codemirror/view";
 
 import type { Text as DocumentText } from "./document/index.js";
 import { between, cross, type Step } from "./document/steps.js";
@@ -95,7 +95,7 @@ class Binding implements PluginValue {
 
   /** Runs undo or redo on the text, and puts the caret at the change. */
   back(isUndo: boolean): void {
-    if (this.view.composing) return;
+    if (this.view.composing || this.view.state.readOnly) return;
     this.#told();
     if (isUndo ? this.#text.undo() : this.#text.redo()) this.#told(true);
   }
@@ -114,7 +114,8 @@ class Binding implements PluginValue {
     // The text keeps the undo history, not the editor.
     const annotations = [ofText.of(true), Transaction.addToHistory.of(false), Transaction.remote.of(true)];
     const caret = movesCaret && last !== undefined ? { selection: { anchor: last[0] + last[2].length }, scrollIntoView: true } : {};
-    this.view.dispatch({ changes, annotations, ...caret });
+    // The app's filters are for the user's edits. If they dropped these changes, all later positions would be wrong.
+    this.view.dispatch({ changes, annotations, filter: false, ...caret });
   }
 }
 
@@ -133,5 +134,9 @@ export function codemirror(text: Text | DocumentText, options: BindOptions = {})
     { key: "Mod-z", run: back(true), shift: back(false) },
     { key: "Mod-y", run: back(false) },
   ];
-  return [plugin, Prec.high(keymap.of(keys))];
+  // A browser's menu and the gestures of a phone send no keys.
+  const menu = EditorView.domEventHandlers({
+    beforeinput: ({ inputType }, view) => inputType.startsWith("history") && back(inputType === "historyUndo")(view),
+  });
+  return [plugin, Prec.high([keymap.of(keys), menu])];
 }

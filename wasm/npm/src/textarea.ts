@@ -47,7 +47,8 @@ class Binding {
     });
     on("keydown", (event) => {
       if (!(event.ctrlKey || event.metaKey) || event.altKey) return;
-      const key = event.key.toLowerCase();
+      // In a layout without Latin letters, such as the Russian one, the position of the key counts.
+      const key = (/^(?!\p{sc=Latin})[\p{L}\p{M}]$/u.test(event.key) ? event.code.replace("Key", "") : event.key).toLowerCase();
       if (key === "z") this.#back(event, !event.shiftKey);
       else if (key === "y") this.#back(event, false);
     });
@@ -114,7 +115,7 @@ class Binding {
   /** Runs undo or redo on the text. The element's own history does not know about remote edits. */
   #back(event: Event, isUndo: boolean): void {
     event.preventDefault();
-    if (this.#isComposing) return;
+    if (this.#isComposing || this.element.readOnly) return;
     this.#told();
     if (!(isUndo ? this.#mirror.undo() : this.#mirror.redo())) return;
     const steps = this.#mirror.take();
