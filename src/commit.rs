@@ -105,9 +105,7 @@ impl<T> Commit<T> {
         let Some(written) = written else { return Ok(value) };
         let token = written.token();
         written.saved().await?;
-        for dot in token.dots() {
-            confirmed_by(&self.replica, dot, quorum, within).await?;
-        }
+        confirmed_by(&self.replica, &token, quorum, within).await?;
         Ok(value)
     }
 }

@@ -3,8 +3,8 @@
 use std::str::FromStr;
 use std::time::Duration;
 
-use rejoin_core::Dot;
 use rejoin_core::crdt::LwwRegisterView;
+use rejoin_core::{Dot, Token};
 use rejoin_net::PeerId;
 use rejoin_net::host::Instant;
 use rejoin_net::replica::{Replica, Wanted};
@@ -46,16 +46,32 @@ pub(crate) fn voters(replica: &Replica) -> Result<Vec<PeerId>> {
     Ok(names.iter().filter_map(|name| name.parse().ok()).collect())
 }
 
-/// Waits until a change is durable on a quorum, which may include this device.
+/// Waits until each change of a token is durable on a quorum, which may include this device.
 pub(crate) async fn confirmed_by(
+    replica: &Replica,
+    token: &Token,
+    quorum: Quorum,
+    within: Duration,
+) -> Result<()> {
+    let begun = Instant::now();
+    for dot in token.dots() {
+        confirm(replica, dot, quorum, within, begun).await?;
+    }
+    Ok(())
+}
+
+/// Waits for one change, until `within` has passed since `begun`.
+async fn confirm(
     replica: &Replica,
     dot: Dot,
     quorum: Quorum,
     within: Duration,
+    begun: Instant,
 ) -> Result<()> {
+    let left = || within.saturating_sub(begun.elapsed());
     let (mut named, stores) = match quorum {
         Quorum::Others(others) => {
-            let confirmed = replica.confirmed(dot, others, within).await;
+            let confirmed = replica.confirmed(dot, others, left()).await;
             return confirmed.map_err(|got| too_few(got, others, within, Vec::new()));
         }
         Quorum::Peer(peer) => (vec![peer], 1),
@@ -68,13 +84,12 @@ pub(crate) async fn confirmed_by(
     if named.is_empty() {
         return Err(Error::NoVoters);
     }
-    let begun = Instant::now();
     // A change of another device may not have arrived yet.
-    let is_here = named.contains(&replica.peer()) && replica.kept(dot, within).await?;
+    let is_here = named.contains(&replica.peer()) && replica.kept(dot, left()).await?;
     named.retain(|peer| *peer != replica.peer() || !is_here);
     let own = usize::from(is_here);
     let wanted = Wanted { stores: stores.saturating_sub(own), of: Some(named.clone()) };
-    let confirmed = replica.confirmed(dot, wanted, within.saturating_sub(begun.elapsed())).await;
+    let confirmed = replica.confirmed(dot, wanted, left()).await;
     confirmed.map_err(|got| {
         let holders = replica.holders(dot);
         named.retain(|peer| !holders.contains(peer));

@@ -57,9 +57,6 @@ impl Space {
     /// [`Commit::confirmed_by`].
     pub async fn confirmed_by(&self, token: &Token, quorum: Quorum, within: Duration) -> Result<()> {
         self.check_open()?;
-        for dot in token.dots() {
-            confirmed_by(self.replica(), dot, quorum, within).await?;
-        }
-        Ok(())
+        confirmed_by(self.replica(), token, quorum, within).await
     }
 }

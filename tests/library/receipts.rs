@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use rejoin::core::clock::Frontier;
 use rejoin::testing::network;
 use rejoin::{Commit, Error, Grant, Node, Quorum, Space};
 
@@ -143,6 +144,31 @@ async fn a_device_confirms_only_changes_that_it_has() {
     net.heal(0, 1);
     boards[0].confirmed_by(&token, Quorum::Majority, PATIENCE).await.expect("it has come");
     assert_eq!(boards[0].counter("likes").get().expect("read"), 1);
+    net.close().await.expect("closed");
+}
+
+/// Regression: the time limit began again for each change of a token, so a wait could take a multiple of it.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_time_limit_covers_all_changes_of_a_token() {
+    let net = network(3).await.expect("opens");
+    let boards = net.create("board").await.expect("created");
+    net.settle(&boards).await.expect("equal");
+    [(0, 1), (0, 2), (1, 2)].into_iter().for_each(|(one, other)| net.cut(one, other));
+    let mut writes = [1, 2].map(|writer| {
+        let token = boards[writer].counter("likes").add(1).token().expect("something was written");
+        (token.dots().next().expect("it has a dot"), writer)
+    });
+    writes.sort();
+    let token = Frontier::from_dots(writes.map(|(dot, _)| dot)).into();
+    let heal = async {
+        for (_, writer) in writes {
+            tokio::time::sleep(2 * SOON).await;
+            net.heal(0, writer);
+        }
+    };
+    let wait = boards[0].confirmed_by(&token, Quorum::Peer(net.nodes()[0].id()), 3 * SOON);
+    let (late, ()) = tokio::join!(biased; wait, heal);
+    assert!(matches!(late, Err(Error::NotConfirmed { after, .. }) if after == 3 * SOON), "{late:?}");
     net.close().await.expect("closed");
 }
 
