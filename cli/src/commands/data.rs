@@ -15,6 +15,14 @@ use crate::answer::Answer;
 use crate::arguments::{Counter, Map, Receipt, Register, Set};
 use crate::failure::Failure;
 
+/// In some caches, 0 means for ever. Here it removes the value, so the user gets a warning.
+fn time_to_live(seconds: u64, answer: &mut Answer<'_>) -> Duration {
+    if seconds == 0 {
+        answer.note("with --ttl 0 the value expires at once: leave out --ttl to keep it");
+    }
+    Duration::from_secs(seconds)
+}
+
 pub(super) async fn counter(
     node: &Node,
     command: &Counter,
@@ -63,7 +71,7 @@ pub(super) async fn set(
         Set::Add { element, ttl, force, .. } => {
             let element = value(element)?;
             let write = match ttl {
-                Some(seconds) => set.insert_for(element.clone(), Duration::from_secs(*seconds)),
+                Some(seconds) => set.insert_for(element.clone(), time_to_live(*seconds, answer)),
                 None if *force => forced(&space, |batch| batch.insert(&set, element.clone())),
                 None => set.insert(element.clone()),
             };
@@ -103,7 +111,7 @@ pub(super) async fn map(
         Map::Put { key, value: word, ttl, force, .. } => {
             let (key, value) = (map_key(&space, path, key)?, value(word)?);
             let write = match ttl {
-                Some(seconds) => map.put_for(key.clone(), value.clone(), Duration::from_secs(*seconds)),
+                Some(seconds) => map.put_for(key.clone(), value.clone(), time_to_live(*seconds, answer)),
                 None if *force => forced(&space, |batch| batch.put(&map, key.clone(), value.clone())),
                 None => map.put(key.clone(), value.clone()),
             };
@@ -157,7 +165,7 @@ pub(super) async fn register(
         Register::Put { value: word, ttl, force, .. } => {
             let value = value(word)?;
             let write = match ttl {
-                Some(seconds) => register.put_for(value.clone(), Duration::from_secs(*seconds)),
+                Some(seconds) => register.put_for(value.clone(), time_to_live(*seconds, answer)),
                 None if *force => forced(&space, |batch| batch.set(&register, value.clone())),
                 None => register.put(value.clone()),
             };

@@ -6,16 +6,16 @@ use fast_qr::{ECL, QRBuilder};
 /// The light margin in modules. Scanners need it to find the code.
 const QUIET: usize = 4;
 
-/// Draws two rows of modules per line, dark on light in any terminal theme. Returns `None` if the text is too long.
-pub(super) fn code(text: &str) -> Option<String> {
+/// Draws two rows of modules per line. With `colour`, they are dark on light in any terminal theme. Returns `None` if the
+/// text is too long.
+pub(super) fn code(text: &str, colour: bool) -> Option<String> {
     // QR codes encode upper case in fewer modules.
     let code = QRBuilder::new(text.to_ascii_uppercase()).ecl(ECL::L).build().ok()?;
     let is_dark = |row: usize, column: usize| {
         let inside = |place: usize| place.checked_sub(QUIET).filter(|place| *place < code.size);
         inside(row).zip(inside(column)).is_some_and(|(row, column)| code[row][column].value())
     };
-    let style =
-        Style::new().fg_color(Some(AnsiColor::Black.into())).bg_color(Some(AnsiColor::BrightWhite.into()));
+    let style = if colour { AnsiColor::Black.on(AnsiColor::BrightWhite) } else { Style::new() };
     let size = code.size + 2 * QUIET;
     let line = |row: usize| {
         let modules = (0..size).map(|column| match (is_dark(row, column), is_dark(row + 1, column)) {
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn a_code_has_finder_patterns_and_a_margin() {
-        let code = code("rejoin:abcdefgh").expect("short enough");
+        let code = code("rejoin:abcdefgh", true).expect("short enough");
         let lines: Vec<String> =
             code.lines().map(|line| anstream::adapter::strip_str(line).to_string()).collect();
         let width = lines[0].chars().count();
@@ -47,6 +47,8 @@ mod tests {
         let first: String = lines[2].trim().chars().take(8).collect();
         let last: String = lines[2].trim().chars().rev().take(8).collect();
         assert_eq!((first.as_str(), last.as_str()), ("█▀▀▀▀▀█ ", "█▀▀▀▀▀█ "), "{code}");
-        assert!(super::code(&"a".repeat(10_000)).is_none());
+        assert!(super::code(&"a".repeat(10_000), true).is_none());
+        let plain = super::code("rejoin:abcdefgh", false).expect("short enough");
+        assert!(plain == lines.join("\n") && plain != code, "only the colours differ: {plain}");
     }
 }

@@ -199,7 +199,8 @@ impl Render {
             Self::Pretty => format!("{value:#}"),
             Self::Code => {
                 let ticket = data(&value["ticket"]);
-                code::code(&ticket).map_or_else(|| ticket.clone(), |code| format!("{code}\n{ticket}"))
+                code::code(&ticket, look.colour)
+                    .map_or_else(|| ticket.clone(), |code| format!("{code}\n{ticket}"))
             }
             Self::Exact if value["token"].is_string() => format!("\n{}\n", plain(&value["token"])),
             Self::Exact => look.visible(data(&value["value"])),

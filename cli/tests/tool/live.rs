@@ -9,9 +9,11 @@ fn rows_expire_after_their_time_to_live() {
     let home = Home::with_space("board");
     home.json(&["map", "put", "board/codes", "ada", "4711", "--ttl", "1"]);
     home.json(&["map", "put", "board/codes", "bo", "17", "--ttl", "3600"]);
-    home.json(&["set", "add", "board/online", "ada", "--ttl", "0"]);
+    let never = home.line("set add board/online ada --ttl 0");
+    assert!(never.code == 0 && never.err.contains("expires at once"), "{never:?}");
     assert_eq!(home.json(&["set", "ls", "board/online"]), json!([]));
-    home.json(&["register", "put", "board/mark", "x", "--ttl", "3600"]);
+    let later = home.line("register put board/mark x --ttl 3600");
+    assert!(later.code == 0 && !later.err.contains("expires"), "{later:?}");
     assert_eq!(home.json(&["register", "get", "board/mark"])["value"], "x");
     wait_for("it", || home.json(&["map", "ls", "board/codes"]) == json!([{ "key": "bo", "value": 17 }]));
     let gone = home.run(&["map", "get", "board/codes", "ada"]);
