@@ -331,7 +331,7 @@ impl Space {
         Ok(bytes.and_then(|bytes| Genesis::decode(&bytes).ok()))
     }
 
-    /// Returns the addresses from tickets. The node dials them while this space is open.
+    /// Returns the addresses from tickets, newest first. The node dials them until it leaves or forgets this space.
     pub fn known_peers(&self) -> Result<Vec<Multiaddr>> {
         let text = self.0.facts.get(fact::PEERS)?.unwrap_or_default();
         let text = String::from_utf8_lossy(&text).into_owned();

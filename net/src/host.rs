@@ -38,6 +38,15 @@ impl Drop for Task {
     }
 }
 
+/// Spawns a task, unless this thread is outside a runtime.
+pub(crate) fn spawn_if_possible(work: impl Future<Output = ()> + Send + 'static) {
+    #[cfg(not(target_family = "wasm"))]
+    if tokio::runtime::Handle::try_current().is_err() {
+        return;
+    }
+    spawn(work);
+}
+
 /// How a page waits for its next task. The default is a timer, which takes milliseconds, and up to a minute in a hidden tab.
 pub static NEXT_TASK: std::sync::OnceLock<fn() -> futures::future::BoxFuture<'static, ()>> =
     std::sync::OnceLock::new();

@@ -1,7 +1,5 @@
 //! Takes over the files of a data directory: opens all at once, or lists them to open them later.
 
-use std::cmp::Reverse;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use rejoin_core::SpaceId;
@@ -13,9 +11,6 @@ use super::waking::Stores;
 use super::{Builder, Node};
 use crate::Result;
 use crate::place::{Directory, Index, Stamp, fact};
-
-/// Addresses of sleeping spaces that are dialled at the start. The network keeps 256, and awake spaces add theirs.
-const DIALLED: usize = 128;
 
 /// Returns the spaces that stay closed for now, and those that must be opened at once.
 pub(super) fn survey(
@@ -67,20 +62,5 @@ impl Node {
         let name = self.0.directory.as_ref().and_then(|directory| directory.recover_fact(&id, fact::NAME));
         self.mark_unusable(id, name, cause);
         false
-    }
-
-    /// Stays connected to the addresses that most sleeping spaces have from their tickets.
-    pub(super) fn keep_peers_of_sleepers(&self) {
-        let keeps = self.sleeps() && self.0.settings.known_peers && !self.is_dormant();
-        let Some(network) = self.0.network.as_ref().filter(|_| keeps) else { return };
-        let (catalog, mut counts) = (self.0.stores.catalog(), HashMap::<&str, usize>::new());
-        let records = catalog.records().filter(|(_, record)| !record.is_left);
-        for address in records.flat_map(|(_, record)| record.peers.split_whitespace()) {
-            *counts.entry(address).or_default() += 1;
-        }
-        let mut counts: Vec<_> = counts.into_iter().collect();
-        counts.sort_unstable_by_key(|(address, count)| (Reverse(*count), *address));
-        let addresses = counts.iter().filter_map(|(address, _)| address.parse().ok());
-        addresses.take(DIALLED).for_each(|address| network.keep(address));
     }
 }

@@ -16,7 +16,10 @@ impl Node {
             return Err(Error::InMemory);
         }
         space.write_facts(|facts| facts.set(fact::LEFT, b"1")).await?;
-        self.reopen(space).await
+        let left = self.reopen(space).await?;
+        #[cfg(not(target_family = "wasm"))]
+        self.release(left.known_peers()?);
+        Ok(left)
     }
 
     /// Ends this device's membership of a closed space, through the member at an address: sends the last changes, then
@@ -93,12 +96,16 @@ impl Node {
         let (node, space) = (self.clone(), space.clone());
         unbroken(async move {
             let id = space.id();
+            #[cfg(not(target_family = "wasm"))]
+            let addresses = space.known_peers().unwrap_or_default();
             // Ignore a failed save: the data is deleted anyway.
             let _ = space.close().await;
             let _turn = node.opening();
             #[cfg(not(target_family = "wasm"))]
             node.0.stores.catalog().remove(&id);
             node.spaces_lock().remove(&id);
+            #[cfg(not(target_family = "wasm"))]
+            node.release(addresses);
             if let Some(shelf) = &node.0.settings.shelf {
                 shelf.forget(&id);
             }

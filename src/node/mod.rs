@@ -8,6 +8,8 @@ mod builder;
 mod catalog;
 mod closed;
 #[cfg(not(target_family = "wasm"))]
+mod dialling;
+#[cfg(not(target_family = "wasm"))]
 mod files;
 #[cfg(not(target_family = "wasm"))]
 mod health;
@@ -231,11 +233,10 @@ impl Node {
             space.write_facts(move |facts| facts.set(fact::INVITATION, &secret)).await?;
             space.replica().invited(secret);
         }
-        let mut peers = space.known_peers()?;
-        peers.extend(
-            ticket.addresses().iter().filter(|address| !peers.contains(address)).cloned().collect::<Vec<_>>(),
-        );
-        let lines = peers.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
+        // The newest addresses come first, because this device's own tickets have room for only a few.
+        let (newest, known) = (ticket.addresses(), space.known_peers()?);
+        let peers = newest.iter().chain(known.iter().filter(|address| !newest.contains(address)));
+        let lines = peers.map(ToString::to_string).collect::<Vec<_>>().join("\n");
         space.write_facts(move |facts| facts.set(fact::PEERS, lines.as_bytes())).await?;
         self.keep(&space)?;
         Ok(space)

@@ -59,8 +59,11 @@ impl Node {
 
     /// Replaces the [known peers](Space::known_peers) of a space, and stays connected to them.
     pub async fn set_known_peers(&self, space: &Space, addresses: Vec<Multiaddr>) -> Result<()> {
+        let mut former = space.known_peers()?;
+        former.retain(|address| !addresses.contains(address));
         let lines = addresses.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n");
         space.write_facts(move |facts| facts.set(fact::PEERS, lines.as_bytes())).await?;
+        self.release(former);
         self.keep(space)
     }
 }

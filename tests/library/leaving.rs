@@ -2,9 +2,10 @@
 
 use std::ops::ControlFlow;
 
+use rejoin::core::SpaceId;
 use rejoin::core::store::{Commit, Store, Table};
 use rejoin::net::store::{OpenOptions, RedbStore};
-use rejoin::{Error, Grant};
+use rejoin::{Error, Grant, Multiaddr, Node, Ticket};
 
 use crate::{PATIENCE, equal, folder, node};
 
@@ -79,4 +80,49 @@ async fn a_damaged_space_that_was_left_stays_left() {
     let unusable = ada.unusable();
     assert!(unusable[0].0 == board.id() && matches!(&*unusable[0].1, Error::Damaged(_)), "{unusable:?}");
     ada.close().await.expect("closed");
+}
+
+/// An address that fails without a socket, because no transport supports it.
+fn dead(number: u8) -> Multiaddr {
+    format!("/memory/{number}").parse().expect("an address")
+}
+
+/// Regression: a node went on dialling the devices of a space that it had left, until it was restarted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_dials_only_the_addresses_that_it_still_needs() {
+    let home = folder();
+    let node = Node::builder(home.path()).mdns(false).listen([]).peer(dead(0)).open().await.expect("opens");
+    let join = async |id: u8, addresses: [u8; 3]| {
+        let ticket = Ticket::new(SpaceId([id; 32]), "board", addresses.map(dead));
+        node.join(&ticket).await.expect("joined")
+    };
+    let dials = async |wanted: &[u8]| {
+        let network = node.network().expect("online");
+        // The network answers this after the earlier requests.
+        network.pause(false).await.expect("it runs");
+        let mut kept: Vec<_> = network.kept().borrow().iter().map(|kept| kept.address.clone()).collect();
+        kept.sort();
+        assert_eq!(kept, wanted.iter().copied().map(dead).collect::<Vec<_>>());
+    };
+    let (first, second) = (join(1, [0, 1, 2]).await, join(2, [2, 3, 4]).await);
+    dials(&[0, 1, 2, 3, 4]).await;
+    node.leave(&first).await.expect("left");
+    dials(&[0, 2, 3, 4]).await;
+    node.set_known_peers(&second, vec![dead(2), dead(5)]).await.expect("saved");
+    dials(&[0, 2, 5]).await;
+    node.forget(&second, false).await.expect("it has no changes");
+    dials(&[0]).await;
+    node.close().await.expect("closed");
+}
+
+/// Regression: after a hub had moved, a device with its new ticket passed on only the old addresses.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_ticket_passes_on_the_newest_addresses() {
+    let node = Node::memory_builder().offline(true).open().await.expect("opens");
+    let ticket =
+        |addresses: &[u8]| Ticket::new(SpaceId([1; 32]), "board", addresses.iter().copied().map(dead));
+    node.join(&ticket(&[1, 2, 3, 4])).await.expect("joined");
+    let board = node.join(&ticket(&[5, 2])).await.expect("joined");
+    let passed_on = board.ticket(Grant::Write).await.expect("a ticket");
+    assert_eq!(passed_on.addresses(), [5, 2, 1, 3].map(dead));
 }

@@ -303,6 +303,8 @@ impl Bridge {
                     let _ = answer.send(Err(NetworkError::Setup(error.into())));
                 }
                 Command::Keep { address } => self.0.carrier.keep(&address),
+                // Only the host can stop dialling.
+                Command::Release { address: _address } => {}
                 // The host has room for every peer, and already has all messages.
                 Command::Know { peer: _peer } => {}
                 Command::Linger => {}

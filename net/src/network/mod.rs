@@ -31,9 +31,10 @@ use multiaddr::Protocol;
 use rejoin_core::SpaceId;
 use rejoin_core::engine::Verdict;
 use thiserror::Error;
+use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, oneshot, watch};
 
-use crate::host::{ask, timeout};
+use crate::host::{ask, spawn_if_possible, timeout};
 use crate::wire::Patience;
 use crate::{Multiaddr, PeerId};
 pub use capacity::{Capacity, FullNode};
@@ -96,6 +97,7 @@ pub(crate) enum Command {
     Listen { address: Multiaddr, answer: Answer<()> },
     Dial { address: Multiaddr, answer: Answer<PeerId> },
     Keep { address: Multiaddr },
+    Release { address: Multiaddr },
     Know { peer: PeerId },
     Linger,
     Publish { space: SpaceId, frame: Vec<u8> },
@@ -172,8 +174,20 @@ impl Network {
 
     /// Stays connected to a peer: dials until it answers, and redials when the connection is lost.
     pub fn keep(&self, address: Multiaddr) {
-        // A full queue means an overloaded node. The address is in its store for the next start.
-        let _ = self.commands.try_send(Command::Keep { address });
+        self.request(Command::Keep { address });
+    }
+
+    /// Stops dialling an address that was [kept](Self::keep). A connection stays until it is idle.
+    pub fn release(&self, address: Multiaddr) {
+        self.request(Command::Release { address });
+    }
+
+    /// Sends a command that is not repeated, so a full queue must not drop it. A node with many spaces fills the queue at its start.
+    fn request(&self, command: Command) {
+        if let Err(TrySendError::Full(command)) = self.commands.try_send(command) {
+            let commands = self.commands.clone();
+            spawn_if_possible(async move { drop(commands.send(command).await) });
+        }
     }
 
     /// Records that a peer shares a space with this node, so that it is preferred over strangers.

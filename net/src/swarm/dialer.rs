@@ -1,7 +1,7 @@
 //! The addresses to stay connected to: configured, taken from tickets, or discovered on the local network.
 //!
 //! Each is dialled until it answers, with exponential backoff and full jitter. It is redialled when the connection is
-//! lost.
+//! lost. If more addresses are configured than are dialled at a time, they take turns.
 
 #[cfg(not(target_family = "wasm"))]
 use std::collections::BTreeSet;
@@ -10,7 +10,7 @@ use std::time::Duration;
 use libp2p::swarm::{ConnectionId, DialError};
 use libp2p::{Multiaddr, PeerId};
 use rejoin_core::resilience::Backoff;
-use tracing::debug;
+use tracing::warn;
 
 use crate::host::Instant;
 use crate::keys::draw;
@@ -24,9 +24,12 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const STEADY: Duration = Duration::from_secs(10);
 /// The pause after an address led to this node itself. In another network, it may belong to a peer.
 const SELF_PAUSE: Duration = Duration::from_secs(60);
-/// Maximum number of addresses. Discovery is unauthenticated, so it is limited to `FOUND` peers with `EACH` addresses.
-/// A node has one address per transport.
-const TARGETS: usize = 256;
+/// Maximum numbers of configured addresses: those that are dialled, and those that wait for a turn.
+const DIALLED: usize = 256;
+const WAITING: usize = 4096;
+/// The failed dials after which an address gives its turn away. Their pauses limit the rate of dials.
+const TURN: u32 = 4;
+/// Discovery is unauthenticated, so it is limited to `FOUND` peers with `EACH` addresses. A node has one address per transport.
 #[cfg(not(target_family = "wasm"))]
 const FOUND: usize = 64;
 #[cfg(not(target_family = "wasm"))]
@@ -48,14 +51,62 @@ struct Target {
 }
 
 #[derive(Default)]
-pub(super) struct Dialer(Vec<Target>);
+pub(super) struct Dialer {
+    targets: Vec<Target>,
+    /// The configured addresses that are not among the targets. The last one has the next turn.
+    waiting: Vec<Multiaddr>,
+}
 
 impl Dialer {
-    /// Adds a configured address, to be dialled at once.
+    /// Adds a configured address, to be dialled at once or at the next turn.
     pub(super) fn keep(&mut self, address: Multiaddr) {
-        match self.0.iter_mut().find(|target| target.address == address) {
-            Some(target) => target.found = false,
-            None => self.add(address, Duration::ZERO, false),
+        let has_room = self.targets.iter().filter(|target| !target.found).count() < DIALLED;
+        match self.targets.iter_mut().find(|target| target.address == address) {
+            Some(target) if has_room || !target.found => target.found = false,
+            None if has_room => self.targets.push(Target::new(address, Duration::ZERO, false)),
+            _ => {
+                self.waiting.retain(|other| *other != address);
+                if self.waiting.len() == WAITING {
+                    let oldest = self.waiting.remove(0);
+                    warn!(address = %oldest, "too many addresses: this one is no longer dialled");
+                }
+                self.waiting.push(address);
+            }
+        }
+    }
+
+    /// Removes a configured address, and gives its place to a waiting one.
+    pub(super) fn release(&mut self, address: &Multiaddr) {
+        self.waiting.retain(|other| other != address);
+        self.targets.retain(|target| target.found || target.address != *address);
+        if let Some(next) = self.waiting.pop() {
+            self.keep(next);
+        }
+    }
+
+    /// Replaces configured addresses with waiting ones: those that keep failing, and further ones of a connected peer.
+    pub(super) fn take_turns(&mut self, is_connected: impl Fn(&PeerId) -> bool) {
+        let mut connected = Vec::new();
+        for at in 0..self.targets.len() {
+            if self.waiting.is_empty() {
+                return;
+            }
+            let target = &self.targets[at];
+            let is_done = match target.peer.filter(&is_connected) {
+                // An address without a peer id would be dialled again to find out who answers.
+                Some(peer) if connected.contains(&peer) => peer_of(&target.address).is_some(),
+                Some(peer) => {
+                    connected.push(peer);
+                    false
+                }
+                None => target.failures >= TURN,
+            };
+            if is_done && !target.found && target.dialling.is_none() {
+                let is_needed = |address: &Multiaddr| peer_of(address).filter(&is_connected).is_none();
+                let Some(next) = self.waiting.iter().rposition(is_needed) else { return };
+                let next = Target::new(self.waiting.remove(next), Duration::ZERO, false);
+                self.waiting.insert(0, std::mem::replace(&mut self.targets[at], next).address);
+            }
         }
     }
 
@@ -67,10 +118,9 @@ impl Dialer {
         wait: Duration,
         is_connected: impl Fn(&PeerId) -> bool,
     ) {
-        const { assert!(FOUND * EACH < TARGETS, "configured addresses have room") };
-        let is_known = self.0.iter().any(|target| target.address == address);
+        let is_known = self.targets.iter().any(|target| target.address == address);
         if !is_known && self.make_room(peer_of(&address), is_connected) {
-            self.add(address, wait, true);
+            self.targets.push(Target::new(address, wait, true));
         }
     }
 
@@ -80,7 +130,7 @@ impl Dialer {
     /// the same peer, or all addresses of another peer.
     #[cfg(not(target_family = "wasm"))]
     fn make_room(&mut self, peer: Option<PeerId>, is_connected: impl Fn(&PeerId) -> bool) -> bool {
-        let found = || self.0.iter().filter(|target| target.found);
+        let found = || self.targets.iter().filter(|target| target.found);
         let peers: BTreeSet<_> = found().map(|target| target.peer).collect();
         let is_new = !peers.contains(&peer);
         let has_room = if is_new {
@@ -95,45 +145,28 @@ impl Dialer {
         let failing = rivals.filter(|target| target.failures > 0 && !target.is_up(&is_connected));
         let Some(worst) = failing.max_by_key(|target| target.failures) else { return false };
         let (worst, of) = (worst.address.clone(), worst.peer);
-        self.0.retain(|target| {
+        self.targets.retain(|target| {
             !target.found || if is_new { target.peer != of } else { target.address != worst }
         });
         true
     }
 
-    fn add(&mut self, address: Multiaddr, wait: Duration, found: bool) {
-        if self.0.len() >= TARGETS {
-            debug!(%address, "too many addresses: this one is not kept");
-            return;
-        }
-        let (peer, next) = (peer_of(&address), Instant::now() + wait);
-        self.0.push(Target {
-            address,
-            found,
-            peer,
-            dialling: None,
-            up: None,
-            failures: 0,
-            error: None,
-            next,
-        });
-    }
-
     /// Removes a discovered address that is no longer announced.
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn lose(&mut self, address: &Multiaddr) {
-        self.0.retain(|target| !target.found || target.address != *address);
+        self.targets.retain(|target| !target.found || target.address != *address);
     }
 
     /// Returns the peer that has answered at a kept address, or that the address names.
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn peer_at(&self, address: &Multiaddr) -> Option<PeerId> {
-        self.0.iter().find(|target| target.address == *address)?.peer
+        let target = self.targets.iter().find(|target| target.address == *address);
+        target.map_or_else(|| peer_of(address), |target| target.peer)
     }
 
     /// Returns the state of the configured addresses.
     pub(super) fn kept(&self, is_connected: impl Fn(&PeerId) -> bool) -> Vec<Kept> {
-        let kept = self.0.iter().filter(|target| !target.found).map(|target| {
+        let kept = self.targets.iter().filter(|target| !target.found).map(|target| {
             let connected = target.is_up(&is_connected);
             // Earlier failures do not matter once the peer is connected.
             let failures = if connected { 0 } else { target.failures };
@@ -145,31 +178,31 @@ impl Dialer {
 
     /// Resets the backoff, so that all disconnected targets are dialled at once.
     pub(super) fn hurry(&mut self) {
-        for target in &mut self.0 {
+        for target in &mut self.targets {
             (target.failures, target.next) = (0, Instant::now());
         }
     }
 
     /// When the next dial is due.
     pub(super) fn due(&self, is_connected: impl Fn(&PeerId) -> bool) -> Option<Instant> {
-        self.0.iter().filter(|target| target.wants_dial(&is_connected)).map(|target| target.next).min()
+        self.targets.iter().filter(|target| target.wants_dial(&is_connected)).map(|target| target.next).min()
     }
 
     /// The addresses to dial now, each to be followed by [`Self::on_dialling`] or [`Self::on_refused`].
     pub(super) fn take_due(&self, is_connected: impl Fn(&PeerId) -> bool) -> Vec<Multiaddr> {
         let now = Instant::now();
-        let due = self.0.iter().filter(|target| target.wants_dial(&is_connected) && target.next <= now);
+        let due = self.targets.iter().filter(|target| target.wants_dial(&is_connected) && target.next <= now);
         due.map(|target| target.address.clone()).collect()
     }
 
     pub(super) fn on_dialling(&mut self, address: &Multiaddr, connection: ConnectionId) {
-        if let Some(target) = self.0.iter_mut().find(|target| target.address == *address) {
+        if let Some(target) = self.targets.iter_mut().find(|target| target.address == *address) {
             target.dialling = Some(connection);
         }
     }
 
     pub(super) fn on_connected(&mut self, connection: ConnectionId, peer: PeerId) {
-        for target in self.0.iter_mut().filter(|target| target.dialling == Some(connection)) {
+        for target in self.targets.iter_mut().filter(|target| target.dialling == Some(connection)) {
             target.dialling = None;
             target.peer = Some(peer);
             target.up = Some(Instant::now());
@@ -179,7 +212,7 @@ impl Dialer {
 
     /// Records a failed dial. `words` is the error for users.
     pub(super) fn on_failure(&mut self, connection: ConnectionId, error: &DialError, words: &str) {
-        for target in self.0.iter_mut().filter(|target| target.dialling == Some(connection)) {
+        for target in self.targets.iter_mut().filter(|target| target.dialling == Some(connection)) {
             target.failed();
             target.error = Some(words.to_owned());
             if matches!(error, DialError::LocalPeerId { .. }) {
@@ -190,7 +223,7 @@ impl Dialer {
 
     /// Records a dial that could not start.
     pub(super) fn on_refused(&mut self, address: &Multiaddr, error: &DialError, words: &str) {
-        for target in self.0.iter_mut().filter(|target| target.address == *address) {
+        for target in self.targets.iter_mut().filter(|target| target.address == *address) {
             target.failed();
             target.error = Some(words.to_owned());
             // libp2p never dials an address that this node listens on.
@@ -203,7 +236,7 @@ impl Dialer {
     /// Records that the peer is full and has requested a pause.
     pub(super) fn on_full(&mut self, peer: &PeerId, words: &str, pause: Duration) {
         let next = Instant::now() + pause + Backoff::new(pause / 2, pause / 2).pause(0, draw());
-        for target in self.0.iter_mut().filter(|target| target.peer == Some(*peer)) {
+        for target in self.targets.iter_mut().filter(|target| target.peer == Some(*peer)) {
             (target.failures, target.error, target.next) =
                 (target.failures.max(1), Some(words.to_owned()), next);
         }
@@ -211,7 +244,7 @@ impl Dialer {
 
     /// Records that the last connection to a peer has closed.
     pub(super) fn on_lost(&mut self, peer: &PeerId) {
-        for target in self.0.iter_mut().filter(|target| target.peer == Some(*peer)) {
+        for target in self.targets.iter_mut().filter(|target| target.peer == Some(*peer)) {
             match target.up.take() {
                 Some(up) if up.elapsed() < STEADY => target.failed(),
                 _ => {
@@ -224,6 +257,11 @@ impl Dialer {
 }
 
 impl Target {
+    fn new(address: Multiaddr, wait: Duration, found: bool) -> Self {
+        let (peer, next) = (peer_of(&address), Instant::now() + wait);
+        Self { address, found, peer, dialling: None, up: None, failures: 0, error: None, next }
+    }
+
     fn wants_dial(&self, is_connected: impl Fn(&PeerId) -> bool) -> bool {
         self.dialling.is_none() && !self.is_up(is_connected)
     }
@@ -267,12 +305,45 @@ mod tests {
         let mut dialer = Dialer::default();
         let all = announced(2 * FOUND, 2 * EACH);
         all.iter().for_each(|address| dialer.find(address.clone(), Duration::ZERO, |_| false));
-        assert_eq!(dialer.0.len(), FOUND * EACH);
+        assert_eq!(dialer.targets.len(), FOUND * EACH);
         dialer.keep(all[0].clone());
         dialer.keep(address(60_000));
-        assert_eq!(dialer.0.len(), FOUND * EACH + 1, "the first was found before");
+        assert_eq!(dialer.targets.len(), FOUND * EACH + 1, "the first was found before");
         all.iter().for_each(|address| dialer.lose(address));
         assert_eq!(dialer.take_due(|_| false), [all[0].clone(), address(60_000)]);
+    }
+
+    /// Regression: the addresses of a new ticket were never dialled once a node had 256 others.
+    #[tokio::test]
+    async fn all_configured_addresses_get_a_turn_and_the_newest_is_first() {
+        let (mut dialer, all) = (Dialer::default(), announced(DIALLED + 2, 1));
+        all.iter().chain(&all).for_each(|address| dialer.keep(address.clone()));
+        let mut replacement = |address: &Multiaddr| {
+            for _ in 0..TURN {
+                dialer.take_turns(|_| false);
+                assert_eq!(dialer.targets[0].address, *address, "its turn is not over");
+                dialer.on_refused(address, &DialError::Aborted, "refused");
+            }
+            dialer.take_turns(|_| false);
+            assert_eq!((dialer.targets.len(), dialer.waiting.len()), (DIALLED, 2));
+            dialer.targets[0].address.clone()
+        };
+        assert_eq!(replacement(&all[0]), all[DIALLED + 1]);
+        assert_eq!(replacement(&all[DIALLED + 1]), all[DIALLED]);
+        assert_eq!(replacement(&all[DIALLED]), all[0]);
+        (0..=WAITING).for_each(|port| dialer.keep(address(port)));
+        assert_eq!((dialer.waiting.len(), &dialer.waiting[0]), (WAITING, &address(1)));
+    }
+
+    #[tokio::test]
+    async fn a_connected_peer_needs_only_one_of_its_addresses() {
+        let (mut dialer, all) = (Dialer::default(), announced(DIALLED / 8 + 1, 8));
+        all.iter().for_each(|address| dialer.keep(address.clone()));
+        let is_connected = |peer: &PeerId| Some(*peer) != peer_of(&all[DIALLED]);
+        dialer.take_turns(is_connected);
+        assert_eq!(dialer.take_due(is_connected).len(), 8, "all addresses of the last peer");
+        let peers: BTreeSet<_> = dialer.targets.iter().map(|target| target.peer).collect();
+        assert_eq!(peers.len(), DIALLED / 8 + 1);
     }
 
     /// Regression: with more than 21 nodes of three addresses each on a network, some never found each other.
@@ -281,13 +352,13 @@ mod tests {
         let (mut dialer, all) = (Dialer::default(), announced(FOUND + 2, EACH));
         let (first, late) = all.split_at(FOUND * EACH);
         first.iter().for_each(|address| dialer.find(address.clone(), Duration::ZERO, |_| false));
-        assert_eq!(dialer.0.len(), FOUND * EACH, "all of 64 nodes");
+        assert_eq!(dialer.targets.len(), FOUND * EACH, "all of 64 nodes");
         let is_gone = |peer: &PeerId| peer_of(&first[0]) == Some(*peer);
         dialer.on_refused(&first[0], &DialError::Aborted, "refused");
         dialer.on_refused(&first[EACH], &DialError::Aborted, "refused");
         dialer.on_refused(&first[EACH], &DialError::Aborted, "refused");
         late.iter().for_each(|address| dialer.find(address.clone(), Duration::ZERO, |peer| !is_gone(peer)));
-        let kept: Vec<_> = dialer.0.iter().map(|target| target.address.clone()).collect();
+        let kept: Vec<_> = dialer.targets.iter().map(|target| target.address.clone()).collect();
         assert_eq!(kept, [&first[EACH..], &late[..EACH]].concat(), "connected peers stay");
     }
 
@@ -335,6 +406,6 @@ mod tests {
             assert_eq!(dialer.kept(|_| true), [up]);
             dialer.on_lost(&peer);
         }
-        assert_eq!(dialer.0[0].failures, 10);
+        assert_eq!(dialer.targets[0].failures, 10);
     }
 }

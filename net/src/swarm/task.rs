@@ -179,7 +179,11 @@ impl Task {
             }
             Command::Keep { address } => {
                 self.dialer.keep(address);
-                self.show_kept();
+                self.update_kept();
+            }
+            Command::Release { address } => {
+                self.dialer.release(&address);
+                self.update_kept();
             }
             Command::Know { peer } => self.door.note_holder(peer),
             Command::Linger => self.published = Some(Instant::now()),
@@ -253,13 +257,13 @@ impl Task {
                 }
             }
         }
-        self.show_kept();
+        self.update_kept();
     }
 
     fn on_dial_failure(&mut self, connection: ConnectionId, error: &DialError) {
         debug!(%error, "dial failed");
         self.dialer.on_failure(connection, error, &in_words(error));
-        self.show_kept();
+        self.update_kept();
         match self.dials.remove(&connection) {
             Some(dial) if dial.may_have_crossed(error) => self.dial(Awaited { port: PortUse::New, ..dial }),
             Some(Awaited { address, answer, .. }) => {
@@ -349,7 +353,7 @@ impl Task {
             self.forget(full.peer, connection);
         }
         self.dialer.on_full(&full.peer, &full.to_string(), retry);
-        self.show_kept();
+        self.update_kept();
     }
 
     /// Asks a peer for a relay reservation, if it offers them and this node wants one there.
@@ -454,12 +458,14 @@ impl Task {
     }
 
     /// Tells replicas whether and where a peer is connected.
-    fn show(&self, peer: PeerId) {
+    fn show(&mut self, peer: PeerId) {
         self.routes.show(&self.peers, peer, self.connections.of(&peer).cloned());
-        self.show_kept();
+        self.update_kept();
     }
 
-    fn show_kept(&self) {
+    /// Call this after each change of the dialer or of the connected peers.
+    fn update_kept(&mut self) {
+        self.dialer.take_turns(|peer| self.connections.has(peer));
         let now = self.dialer.kept(|peer| self.connections.has(peer));
         self.kept.send_if_modified(|kept| std::mem::replace(kept, now) != *kept);
     }

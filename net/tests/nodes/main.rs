@@ -1,5 +1,6 @@
 //! Nodes on the loopback interface: meshes that gossip, streams that die, peers that lie, and many rows.
 
+mod addresses;
 mod calls;
 mod carried;
 mod costs;
