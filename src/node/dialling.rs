@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 
 use super::Node;
+use super::catalog::Phase;
 use crate::Multiaddr;
 
 /// Addresses of sleeping spaces that are dialled at the start. The network dials 256 at a time, and awake spaces add theirs.
@@ -41,14 +42,17 @@ impl Node {
         }
     }
 
-    /// Whether a space that syncs, awake or asleep, has this address.
+    /// Whether a space that syncs, awake or asleep, may have this address.
     fn is_named(&self, address: &Multiaddr) -> bool {
         let mut awake = self.open_spaces().into_iter().filter(|space| space.0.network.is_some());
         if awake.any(|space| space.known_peers().map_or(true, |peers| peers.contains(address))) {
             return true;
         }
         let (catalog, text) = (self.0.stores.catalog(), address.to_string());
-        let mut asleep = catalog.records().filter(|(_, record)| !record.is_left);
-        asleep.any(|(_, record)| record.peers.split_whitespace().any(|other| other == text))
+        catalog.slots().any(|(_, slot)| match &slot.record {
+            Some(record) => !record.is_left && record.peers.split_whitespace().any(|other| other == text),
+            // The addresses of a space that is falling asleep are not recorded yet.
+            None => slot.phase == Phase::Moving,
+        })
     }
 }

@@ -222,8 +222,7 @@ struct Facts {
 impl Facts {
     fn of(space: &Space) -> Option<Self> {
         let known = space.known_peers().ok()?;
-        let newest =
-            known.iter().rev().map(ToString::to_string).filter(|text| !text.contains(char::is_whitespace));
+        let newest = known.iter().map(ToString::to_string).filter(|text| !text.contains(char::is_whitespace));
         let peers = newest.take(ADDRESSES).collect::<Vec<_>>().join(" ").into();
         Some(Self { is_left: space.is_left().ok()?, peers })
     }

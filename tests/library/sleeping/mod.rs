@@ -300,3 +300,24 @@ async fn sleeping_spaces_are_left_renamed_forgotten_saved_and_restored() {
     all_asleep(&second).await;
     assert_eq!(second.list_spaces().iter().map(|space| space.root).collect::<Vec<_>>(), roots);
 }
+
+/// Regression: the record of a sleeping space had its last addresses. In a fleet those are of former holders.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sleeping_space_keeps_its_first_addresses_dialled() {
+    let home = folder();
+    let hub = hub(&home).await;
+    // No transport supports these addresses, so their dials fail without a socket.
+    let all: Vec<_> =
+        (0..20).map(|number| format!("/memory/{number}").parse().expect("an address")).collect();
+    let (asleep, held) =
+        (hub.create("asleep").await.expect("created"), hub.create("held").await.expect("created"));
+    hub.set_known_peers(&asleep, all.clone()).await.expect("saved");
+    hub.set_known_peers(&held, all.clone()).await.expect("saved");
+    drop(asleep);
+    until("one space sleeps", || hub.asleep().spaces == 1 && hub.asleep().unindexed == 0).await;
+    hub.forget(&held, true).await.expect("forgotten");
+    let kept = hub.network().expect("online").kept();
+    let is_right = || kept.borrow().iter().map(|kept| &kept.address).eq(&all[..16]);
+    until("only the recorded addresses are dialled", is_right).await;
+    hub.close().await.expect("closed");
+}
