@@ -39,6 +39,8 @@ struct Target {
     address: Multiaddr,
     /// Whether the address was only discovered, and not also configured.
     found: bool,
+    /// Whether the local network announces it now. It does so only once.
+    is_announced: bool,
     /// The peer at this address, known from the address or from an earlier connection.
     peer: Option<PeerId>,
     dialling: Option<ConnectionId>,
@@ -75,10 +77,13 @@ impl Dialer {
         }
     }
 
-    /// Removes a configured address, and gives its place to a waiting one.
+    /// Removes a configured address, unless it was also discovered. A waiting one gets its place.
     pub(super) fn release(&mut self, address: &Multiaddr) {
         self.waiting.retain(|other| other != address);
-        self.targets.retain(|target| target.found || target.address != *address);
+        self.targets.retain_mut(|target| {
+            target.found |= target.address == *address;
+            !target.found || target.is_announced
+        });
         if let Some(next) = self.waiting.pop() {
             self.keep(next);
         }
@@ -118,8 +123,9 @@ impl Dialer {
         wait: Duration,
         is_connected: impl Fn(&PeerId) -> bool,
     ) {
-        let is_known = self.targets.iter().any(|target| target.address == address);
-        if !is_known && self.make_room(peer_of(&address), is_connected) {
+        if let Some(known) = self.targets.iter_mut().find(|target| target.address == address) {
+            known.is_announced = true;
+        } else if self.make_room(peer_of(&address), is_connected) {
             self.targets.push(Target::new(address, wait, true));
         }
     }
@@ -154,7 +160,10 @@ impl Dialer {
     /// Removes a discovered address that is no longer announced.
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn lose(&mut self, address: &Multiaddr) {
-        self.targets.retain(|target| !target.found || target.address != *address);
+        self.targets.retain_mut(|target| {
+            target.is_announced &= target.address != *address;
+            !target.found || target.is_announced
+        });
     }
 
     /// Returns the peer that has answered at a kept address, or that the address names.
@@ -259,7 +268,17 @@ impl Dialer {
 impl Target {
     fn new(address: Multiaddr, wait: Duration, found: bool) -> Self {
         let (peer, next) = (peer_of(&address), Instant::now() + wait);
-        Self { address, found, peer, dialling: None, up: None, failures: 0, error: None, next }
+        Self {
+            address,
+            found,
+            is_announced: found,
+            peer,
+            dialling: None,
+            up: None,
+            failures: 0,
+            error: None,
+            next,
+        }
     }
 
     fn wants_dial(&self, is_connected: impl Fn(&PeerId) -> bool) -> bool {
@@ -311,6 +330,18 @@ mod tests {
         assert_eq!(dialer.targets.len(), FOUND * EACH + 1, "the first was found before");
         all.iter().for_each(|address| dialer.lose(address));
         assert_eq!(dialer.take_due(|_| false), [all[0].clone(), address(60_000)]);
+    }
+
+    #[tokio::test]
+    async fn a_released_address_stays_while_it_is_announced() {
+        let (mut dialer, all) = (Dialer::default(), announced(3, 1));
+        all.iter().for_each(|address| dialer.keep(address.clone()));
+        all[1..].iter().for_each(|address| dialer.find(address.clone(), Duration::ZERO, |_| false));
+        dialer.lose(&all[2]);
+        all.iter().for_each(|address| dialer.release(address));
+        assert_eq!((dialer.take_due(|_| false), dialer.kept(|_| false)), (vec![all[1].clone()], Vec::new()));
+        dialer.lose(&all[1]);
+        assert!(dialer.targets.is_empty());
     }
 
     /// Regression: the addresses of a new ticket were never dialled once a node had 256 others.
