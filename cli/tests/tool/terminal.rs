@@ -122,6 +122,16 @@ fn colours_are_on_unless_disabled() {
     assert!(!is_coloured(&["status", "--json"], None), "JSON is for programs");
 }
 
+/// Regression: a QR code that was written to a file had escape sequences on every line.
+#[test]
+fn a_qr_code_has_colours_only_on_a_terminal() {
+    let home = Home::with_space("board");
+    let words = ["ticket", "board", "--qr"];
+    let (piped, on_terminal) = (home.run(&words).fine(), shown(home.command(&words), 200));
+    assert!(piped.contains('█') && !piped.contains('\x1b'), "{piped:?}");
+    assert!(on_terminal.contains('█') && on_terminal.contains('\x1b'), "{on_terminal:?}");
+}
+
 #[test]
 fn escape_sequences_in_data_do_not_reach_the_terminal() {
     let home = Home::with_space("board");
