@@ -7,7 +7,7 @@ use super::Node;
 use super::catalog::Phase;
 use crate::Multiaddr;
 
-/// Addresses of sleeping spaces that are dialled at the start. The network dials 256 at a time, and awake spaces add theirs.
+/// Addresses of sleeping spaces that are dialled at the start. The network dials 256 at a time, so the rest is for awake spaces.
 const DIALLED: usize = 128;
 
 impl Node {
@@ -35,7 +35,7 @@ impl Node {
             .retain(|address| !configured.peers.contains(address) && !configured.relays.contains(address));
         for address in addresses.into_iter().filter(|address| !self.is_named(address)) {
             network.release(address.clone());
-            // A concurrent `join` may have kept it since the first look.
+            // A concurrent `join` may have added this address after the first check.
             if self.is_named(&address) {
                 network.keep(address);
             }

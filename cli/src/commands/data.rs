@@ -15,7 +15,7 @@ use crate::answer::Answer;
 use crate::arguments::{Counter, Map, Receipt, Register, Set};
 use crate::failure::Failure;
 
-/// In some caches, 0 means for ever. Here it removes the value, so the user gets a warning.
+/// Warns of 0. In some caches that means "never expires", but here the value expires at once.
 fn time_to_live(seconds: u64, answer: &mut Answer<'_>) -> Duration {
     if seconds == 0 {
         answer.note("with --ttl 0 the value expires at once: leave out --ttl to keep it");
