@@ -43,6 +43,8 @@ pub(crate) struct Settings {
     pub(crate) look: Look,
     /// Whether the other devices are shown.
     pub(crate) devices: bool,
+    /// The id of the board that was shown last.
+    pub(crate) board: Option<String>,
 }
 
 impl Default for Settings {
@@ -52,7 +54,7 @@ impl Default for Settings {
         let _ = rejoin::net::keys::random().map(|drawn| draw = drawn);
         let [bird, color] = draw;
         let name = BIRDS[usize::from(bird) % BIRDS.len()].to_owned();
-        Self { name, color: color % COLORS, look: Look::default(), devices: true }
+        Self { name, color: color % COLORS, look: Look::default(), devices: true, board: None }
     }
 }
 
@@ -67,7 +69,7 @@ impl Settings {
         bytes.and_then(|bytes| serde_json::from_slice(&bytes).ok()).unwrap_or_default()
     }
 
-    /// Writes the settings. This may block on the disk.
+    /// Writes the settings, without waiting for the disk.
     pub(crate) fn write(&self, folder: &Path) -> std::io::Result<()> {
         fs::write(folder.join(FILE), serde_json::to_vec_pretty(self)?)
     }

@@ -2,6 +2,8 @@
 
 mod common;
 
+use std::path::Path;
+
 use common::Seat;
 use eframe::egui::{Key, Modifiers};
 use rejoin::{Grant, Node};
@@ -12,6 +14,19 @@ fn seat(name: &str) -> Seat {
     let listen = ["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
     let node = Node::memory_builder().listen(listen);
     Seat::take(Start { node, folder: None, ticket: None, space: None, name: Some(name.into()) })
+}
+
+/// A window that keeps its data in a folder.
+fn seat_in(folder: &Path) -> Seat {
+    let listen = ["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
+    let node = Node::builder(folder).mdns(false).listen(listen);
+    Seat::take(Start {
+        node,
+        folder: Some(folder.into()),
+        ticket: None,
+        space: None,
+        name: Some("Ada".into()),
+    })
 }
 
 fn add(seat: &mut Seat, column: &str, title: &str) {
@@ -78,6 +93,82 @@ fn the_keyboard_moves_cards_and_undo_restores_them() {
     }
     assert_eq!(column(&mut ada, "Done"), ["Bread"]);
     ada.window().close().expect("closed");
+}
+
+fn open_title(seat: &mut Seat, title: &str) {
+    seat.focus(title).expect("a card");
+    seat.press(Modifiers::NONE, Key::F2);
+    seat.write(&format!("Title of {title}"), "").expect("a field");
+}
+
+/// Escape saved the title, because egui takes the focus away before the field sees that key.
+#[test]
+fn escape_discards_an_edit_of_a_title() {
+    let mut ada = seat("Ada");
+    add(&mut ada, "To do", "Bread");
+    open_title(&mut ada, "Bread");
+    ada.write("Title of Bread", "ddd").expect("a field");
+    ada.press(Modifiers::NONE, Key::Escape);
+    ada.gone("Title of Bread").expect("closed");
+    assert_eq!(column(&mut ada, "To do"), ["Bread"]);
+    ada.with("Bread", |card| assert!(card.is_focused())).expect("a card");
+    ada.window().close().expect("closed");
+}
+
+/// An open field wrote its old title back, although its user had typed nothing.
+#[test]
+fn an_untouched_title_field_keeps_the_rename_of_another_user() {
+    let (mut ada, mut bo) = two();
+    add(&mut ada, "To do", "Bread");
+    open_title(&mut ada, "Bread");
+    open_title(&mut bo, "Bread");
+    bo.write("Title of Bread", " and butter").expect("a field");
+    bo.press(Modifiers::NONE, Key::Enter);
+    ada.read("Title of Bread and butter").expect("it arrives");
+    ada.press(Modifiers::NONE, Key::Enter);
+    assert_eq!(column(&mut ada, "To do"), ["Bread and butter"]);
+    for mut seat in [ada, bo] {
+        seat.window().close().expect("closed");
+    }
+}
+
+/// The typed text vanished with the card.
+#[test]
+fn a_title_becomes_a_new_card_if_another_user_removes_its_card() {
+    let (mut ada, mut bo) = two();
+    add(&mut ada, "Doing", "Bread");
+    open_title(&mut ada, "Bread");
+    ada.write("Title of Bread", " and butter").expect("a field");
+    bo.focus("Bread").expect("a card");
+    bo.press(Modifiers::NONE, Key::Delete);
+    ada.read("Your text is now a new card").expect("told");
+    bo.read("Bread and butter").expect("it arrives");
+    assert_eq!(column(&mut bo, "Doing"), ["Bread and butter"]);
+    for mut seat in [ada, bo] {
+        seat.window().close().expect("closed");
+    }
+}
+
+/// Each start showed the first board, and closing the window dropped the title that was being typed.
+#[test]
+fn a_restart_shows_the_last_board_with_the_last_input() {
+    let folder = std::env::temp_dir().join(format!("rejoin-restart-{}", std::process::id()));
+    let mut ada = seat_in(&folder);
+    ada.click("Boards of this device").expect("a button");
+    ada.write("Name of a new board", "garden").expect("a field");
+    ada.click("Begin a new board").expect("a button");
+    ada.gone("Begin a new board").expect("begun");
+    add(&mut ada, "To do", "Seeds");
+    open_title(&mut ada, "Seeds");
+    ada.write("Title of Seeds", " and soil").expect("a field");
+    assert!(folder.join("board.json").exists(), "Ctrl-C in a terminal would lose no setting");
+    ada.window().close().expect("closed");
+    let mut ada = seat_in(&folder);
+    let name = ada.wait("board", |it| Some(it.state().board()?.space().name().to_owned())).expect("open");
+    assert_eq!(name, "garden");
+    assert_eq!(column(&mut ada, "To do"), ["Seeds and soil"]);
+    ada.window().close().expect("closed");
+    std::fs::remove_dir_all(&folder).expect("removed");
 }
 
 #[test]
@@ -172,19 +263,14 @@ fn offline_changes_sync_after_reconnecting() {
 #[test]
 fn a_damaged_board_shows_a_short_notice_and_starts_empty() {
     let folder = std::env::temp_dir().join(format!("rejoin-damaged-{}", std::process::id()));
-    let start = || {
-        let listen = ["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
-        let node = Node::builder(&folder).mdns(false).listen(listen);
-        Start { node, folder: Some(folder.clone()), ticket: None, space: None, name: Some("Ada".into()) }
-    };
-    let mut ada = Seat::take(start());
+    let mut ada = seat_in(&folder);
     add(&mut ada, "To do", "Bread");
     ada.window().close().expect("closed");
     let files = std::fs::read_dir(folder.join("spaces")).expect("a folder");
     for file in files {
         std::fs::write(file.expect("a file").path(), [7; 9000]).expect("written");
     }
-    let mut ada = Seat::take(start());
+    let mut ada = seat_in(&folder);
     let told = ada.read("The file of this board was damaged").expect("told");
     assert!(told.contains("`rejoin salvage`"), "{told}");
     // The board below the notice is usable.

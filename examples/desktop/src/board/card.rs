@@ -4,16 +4,16 @@ use std::sync::Arc;
 
 use eframe::egui::containers::menu::MenuButton;
 use eframe::egui::{
-    Align2, Button, FontSelection, Frame, Galley, Id, Key, KeyboardShortcut, LayerId, Margin, Modifiers,
-    Order, Painter, Rect, Response, RichText, Sense, Stroke, StrokeKind, TextEdit, Ui, UiBuilder, Vec2,
-    WidgetInfo, WidgetText, WidgetType, pos2, vec2,
+    Align2, Button, FontSelection, Galley, Id, Key, KeyboardShortcut, LayerId, Modifiers, Order, Painter,
+    Rect, Response, RichText, Sense, Stroke, StrokeKind, Ui, UiBuilder, Vec2, WidgetInfo, WidgetText,
+    WidgetType, pos2, vec2,
 };
 
 use super::Board;
 use super::columns::{Act, Lifted};
 use crate::model::Card;
 use crate::people::{Person, Spot};
-use crate::theme::{CARD, Colors, sheet};
+use crate::theme::{CARD, Colors};
 use crate::widgets::{flag, name, quiet};
 
 /// The padding around the title. The menu is to its right.
@@ -33,14 +33,11 @@ impl Board {
         self.id.with(card)
     }
 
-    pub(super) fn draft_id(&self, card: &str) -> Id {
-        self.id.with((card, "draft"))
-    }
-
     /// Draws a card, and returns its rectangle.
     pub(super) fn show_card(&mut self, ui: &mut Ui, card: &Card, acts: &mut Vec<Act>) -> Rect {
-        if self.draft.as_ref().is_some_and(|(id, _)| *id == card.id) {
-            return self.show_draft(ui, card, acts);
+        if self.draft.as_ref().is_some_and(|draft| draft.card.id == card.id) {
+            self.spot = Spot::Card(card.id.clone());
+            return self.show_draft(ui, card);
         }
         let colors = Colors::of(ui);
         let width = ui.available_width();
@@ -73,7 +70,7 @@ impl Board {
         rect
     }
 
-    fn focus_if_wanted(&mut self, response: &Response) {
+    pub(super) fn focus_if_wanted(&mut self, response: &Response) {
         if self.wanted.take_if(|id| *id == response.id).is_some() {
             response.request_focus();
         }
@@ -150,35 +147,6 @@ impl Board {
         let names: Vec<&str> = self.at(&card.id).map(|person| person.name.as_str()).collect();
         let words = format!("Here: {}", names.join(", "));
         ui.ctx().accesskit_node_builder(response.id, |node| node.set_description(words));
-    }
-
-    fn show_draft(&mut self, ui: &mut Ui, card: &Card, acts: &mut Vec<Act>) -> Rect {
-        self.spot = Spot::Card(card.id.clone());
-        let id = self.draft_id(&card.id);
-        // Consume these keys first: a multiline field would treat them as input.
-        let is_here = ui.memory(|memory| memory.has_focus(id));
-        let key = |key| is_here && ui.input_mut(|input| input.consume_key(Modifiers::NONE, key));
-        let (is_done, is_dropped) = (key(Key::Enter), key(Key::Escape));
-        let Some((_, title)) = &mut self.draft else { return Rect::NOTHING };
-        let colors = Colors::of(ui);
-        let frame =
-            sheet(colors).stroke(Stroke::new(2.0, colors.focus)).inner_margin(Margin::symmetric(12, 9));
-        let shown = frame.show(ui, |ui| {
-            let field = TextEdit::multiline(title).id(id).desired_rows(1).desired_width(f32::INFINITY);
-            ui.add(field.frame(Frame::NONE).margin(Margin::ZERO))
-        });
-        name(&shown.inner, &format!("Title of {}", card.title));
-        self.focus_if_wanted(&shown.inner);
-        if is_done || is_dropped || shown.inner.lost_focus() {
-            let (_, title) = self.draft.take().unwrap_or_default();
-            if !is_dropped && !title.trim().is_empty() && title != card.title {
-                acts.push(Act::Rename(card.id.clone(), title));
-            }
-            if is_done || is_dropped {
-                self.wanted = Some(self.card_id(&card.id));
-            }
-        }
-        shown.response.rect
     }
 }
 

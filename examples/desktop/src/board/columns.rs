@@ -13,7 +13,6 @@ const BESIDE: f32 = 480.0;
 /// A user's action on a card. Actions run after all cards are drawn.
 pub(super) enum Act {
     Edit(String),
-    Rename(String, String),
     Remove(String),
     Place(String, Place),
 }
@@ -101,15 +100,7 @@ impl Board {
 
     fn act(&mut self, act: Act) {
         match act {
-            Act::Edit(id) => {
-                let card = self.content.cards.iter().find(|card| card.id == id);
-                self.wanted = Some(self.draft_id(&id));
-                self.draft = card.map(|card| (id, card.title.clone()));
-            }
-            Act::Rename(id, title) => {
-                let commit = self.model.rename(&id, title.trim());
-                self.keep(commit);
-            }
+            Act::Edit(id) => self.begin_draft(&id),
             Act::Remove(id) => {
                 self.pass_focus(&id);
                 let commit = self.model.remove(&id);

@@ -6,6 +6,7 @@
 
 mod card;
 mod columns;
+mod draft;
 mod note;
 mod strip;
 
@@ -21,6 +22,7 @@ use crate::note::Note;
 use crate::people::{Other, People, Person, Spot};
 use crate::theme::{GAP, WIDE};
 use crate::widgets::message;
+use draft::Draft;
 
 /// Maximum number of undo steps.
 const UNDO: u32 = 100;
@@ -49,8 +51,7 @@ pub struct Board {
     depth: (usize, usize),
     others: Vec<Other>,
     spot: Spot,
-    /// The card whose title is being edited, and the text so far.
-    draft: Option<(String, String)>,
+    draft: Option<Draft>,
     /// The widget to focus once it is drawn. Focusing a missing widget would crash the accessibility layer.
     wanted: Option<Id>,
     new_cards: [String; 3],
@@ -111,6 +112,7 @@ impl Board {
 
     /// Writes pending input. Call it when the board is no longer shown.
     pub fn finish(&mut self) {
+        self.end_draft();
         let outcome = self.note.refresh(true, &mut []);
         self.tell(outcome);
     }
@@ -120,6 +122,7 @@ impl Board {
         self.screen.is(ui.ctx());
         let outcome = self.refresh(ui);
         self.tell(outcome);
+        self.end_draft_of_removed_card();
         // Handle the undo keys before the note's field sees them.
         self.turn_by_keyboard(ui);
         self.spot = Spot::Board;

@@ -32,6 +32,8 @@ pub struct Window {
     runtime: Handle,
     start: Start,
     settings: Settings,
+    /// The settings as they were last written.
+    saved: Option<Settings>,
     state: State,
     dialog: Option<Dialog>,
     /// A board that is being created, joined or converted.
@@ -94,7 +96,15 @@ impl Window {
     pub fn new(start: Start, runtime: &Handle) -> Self {
         let mut settings = Settings::read(start.folder.as_deref());
         settings.name = start.name.clone().unwrap_or(settings.name);
-        Self { runtime: runtime.clone(), start, settings, state: State::Begun, dialog: None, arriving: None }
+        Self {
+            runtime: runtime.clone(),
+            start,
+            settings,
+            saved: None,
+            state: State::Begun,
+            dialog: None,
+            arriving: None,
+        }
     }
 
     /// The node, once it is open.
@@ -141,10 +151,23 @@ impl Window {
             }
             State::Open(_) => self.show_open(ui),
         }
+        self.save_settings();
+    }
+
+    /// Writes each change at once, because Ctrl-C in a terminal ends the program without closing the window.
+    fn save_settings(&mut self) {
+        let (State::Open(open), Some(folder)) = (&self.state, &self.start.folder) else { return };
+        self.settings.board = Some(open.board.space().id().to_string());
+        if self.saved.as_ref() != Some(&self.settings) {
+            // If this fails, only the settings are lost.
+            let _ = self.settings.write(folder);
+            self.saved = Some(self.settings.clone());
+        }
     }
 
     fn begin(&mut self, window: &Context) {
-        self.state = State::Opening(Later::new(&self.runtime, window, self.start.clone().open()));
+        let opened = self.start.clone().open(self.settings.board.clone());
+        self.state = State::Opening(Later::new(&self.runtime, window, opened));
     }
 
     fn show_open(&mut self, ui: &mut Ui) {
@@ -221,10 +244,6 @@ impl Window {
     pub fn close(&mut self) -> Result<()> {
         let State::Open(mut open) = std::mem::replace(&mut self.state, State::Begun) else { return Ok(()) };
         open.board.finish();
-        if let Some(folder) = &self.start.folder {
-            // If this fails, only the settings are lost.
-            let _ = self.settings.write(folder);
-        }
         self.runtime.block_on(open.node.close())
     }
 }

@@ -34,10 +34,10 @@ impl Start {
         Self { node, folder: Some(folder), ticket: None, space: None, name: None }
     }
 
-    /// Opens the node, and the space that is to be shown.
-    pub(super) async fn open(self) -> Result<(Node, Space)> {
+    /// Opens the node, and the space that is to be shown. `last` is the id of the one that was shown last.
+    pub(super) async fn open(self, last: Option<String>) -> Result<(Node, Space)> {
         let node = self.node.open().await?;
-        match choose(&node, self.ticket.as_deref(), self.space.as_deref()).await {
+        match choose(&node, self.ticket.as_deref(), self.space.as_deref(), last).await {
             Ok(space) => Ok((node, space)),
             Err(error) => {
                 // Otherwise a retry would find the directory locked.
@@ -48,7 +48,12 @@ impl Start {
     }
 }
 
-async fn choose(node: &Node, ticket: Option<&str>, name: Option<&str>) -> Result<Space> {
+async fn choose(
+    node: &Node,
+    ticket: Option<&str>,
+    name: Option<&str>,
+    last: Option<String>,
+) -> Result<Space> {
     if let Some(ticket) = ticket {
         return node.join(&ticket.parse::<Ticket>()?).await;
     }
@@ -62,8 +67,9 @@ async fn choose(node: &Node, ticket: Option<&str>, name: Option<&str>) -> Result
         // A new empty board in place of a damaged one would look like data loss.
         return Err(Error::Damaged(why.to_string()));
     }
-    match node.spaces().into_iter().next() {
-        Some(space) => Ok(space),
+    let spaces = node.spaces();
+    match spaces.iter().find(|space| Some(space.id().to_string()) == last).or(spaces.first()) {
+        Some(space) => Ok(space.clone()),
         None => Model::create(node, NAME).await,
     }
 }
