@@ -1,13 +1,13 @@
 /** One card: its editable title, the users at it, and its drag handle. */
 import { el, flash, say, svg } from "../../page/dom.js";
-import type { Card } from "./schema.js";
+import type { Card, Column } from "./schema.js";
 import { avatar, type Person } from "./people.js";
 
 /** The actions of a card. */
 export interface Acts {
   rename(id: string, title: string): void;
   /** A peer removed the card while the user was editing its title. */
-  rescue(title: string): void;
+  rescue(title: string, column: Column): void;
   /** The handle was clicked without dragging. */
   menu(card: CardView): void;
   /** An arrow key was pressed on the handle. */
@@ -77,14 +77,14 @@ export class CardView {
   edit(): void {
     if (this.#draft !== undefined) return;
     const draft = el("textarea", { "aria-label": `Title of ${this.#card.title}`, rows: "1", maxlength: "400", enterkeyhint: "done" });
-    draft.value = this.#card.title;
+    draft.defaultValue = this.#card.title;
     // The wrapper has the same text, which gives the field its height.
     const around = el("span", { class: "draft" }, draft);
     const grow = (): void => void (around.dataset["text"] = `${draft.value} `);
     draft.addEventListener("input", grow);
     draft.addEventListener("keydown", (event) => {
       if (event.isComposing) return;
-      if (event.key === "Escape") draft.value = this.#card.title;
+      if (event.key === "Escape") draft.value = draft.defaultValue;
       if (event.key !== "Escape" && event.key !== "Enter") return;
       event.preventDefault();
       this.#done();
@@ -104,7 +104,7 @@ export class CardView {
     const written = this.#written();
     this.#draft = undefined;
     this.element.remove();
-    if (written !== undefined) this.#acts.rescue(written);
+    if (written !== undefined) this.#acts.rescue(written, this.#card.column);
   }
 
   #done(): void {
@@ -115,9 +115,9 @@ export class CardView {
     if (written !== undefined) this.#acts.rename(this.#card.id, written);
   }
 
-  /** Returns the edited text, if it differs from the title. */
+  /** Returns the text, if the user has changed it. An untouched field must not revert the rename of a peer. */
   #written(): string | undefined {
-    const text = this.#draft?.value.replace(/\s+/g, " ").trim() ?? "";
-    return text === "" || text === this.#card.title ? undefined : text;
+    const [text, first] = [this.#draft?.value, this.#draft?.defaultValue].map((it = "") => it.replace(/\s+/g, " ").trim());
+    return text === "" || text === first ? undefined : text;
   }
 }

@@ -77,9 +77,9 @@ export class Columns {
 
   readonly #acts: Acts = {
     rename: (id, title) => void attempt(() => this.#board && rename(this.#board, id, title)),
-    rescue: (title) => {
+    rescue: (title, column) => {
       const board = this.#board;
-      if (board === undefined || !attempt(() => add(board, [title], "todo"))) return;
+      if (board === undefined || !attempt(() => add(board, [title], column))) return;
       toast("Another person removed the card while you were writing: your text is now a new card");
     },
     step: (view, by) => {

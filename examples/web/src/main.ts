@@ -9,7 +9,7 @@ import { Columns } from "./columns.js";
 import { Conversion } from "./convert.js";
 import { install, renew } from "./install.js";
 import { Note } from "./note.js";
-import { attempt, failed, insecure, notice, toast, watch } from "./notices.js";
+import { attempt, failed, hideToast, insecure, notice, toast, watch } from "./notices.js";
 import { People } from "./people.js";
 import { Share } from "./share.js";
 import { restoreOffline, State, wait } from "./status.js";
@@ -65,8 +65,10 @@ function history(shown: () => Shared | undefined): void {
     act.addEventListener("pointerdown", (event) => event.preventDefault());
     act.addEventListener("click", () => back(isUndo));
   }
+  note.addEventListener("input", hideToast);
   addEventListener("keydown", (event) => {
-    const key = event.key.toLowerCase();
+    // In a layout without Latin letters, such as the Russian one, the position of the key counts.
+    const key = (/^(?!\p{sc=Latin})[\p{L}\p{M}]$/u.test(event.key) ? event.code.replace("Key", "") : event.key).toLowerCase();
     if (!(event.ctrlKey || event.metaKey) || event.altKey || (key !== "z" && key !== "y")) return;
     // Text fields have their own undo.
     if (event.target instanceof Element && event.target.matches("input, textarea")) return;

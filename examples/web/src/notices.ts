@@ -16,12 +16,13 @@ export function toast(text: string, way?: Way): void {
   const place = the("toast", HTMLElement);
   clearTimeout(last);
   place.replaceChildren(text);
-  if (way !== undefined) place.append(button(way[0], way[0], () => (pass(), way[1]())));
+  if (way !== undefined) place.append(button(way[0], way[0], () => (hideToast(), way[1]())));
   place.hidden = false;
-  last = setTimeout(pass, STAYS);
+  last = setTimeout(hideToast, STAYS);
 }
 
-function pass(): void {
+/** Call this before each edit: the Undo button of a toast would undo that edit instead. */
+export function hideToast(): void {
   the("toast", HTMLElement).hidden = true;
 }
 
@@ -66,8 +67,7 @@ export function failed(error: unknown): void {
 
 /** Runs an action and shows its error, if any. Returns whether it succeeded. */
 export function attempt(act: () => unknown): boolean {
-  // Hide the toast: its Undo button would now undo this action instead.
-  pass();
+  hideToast();
   try {
     return act() !== false;
   } catch (error) {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 
 import { build } from "../../../examples/web/build.mjs";
-import { Served, add, card, click, equal, grip, middle, person, says, shown, tab, text } from "./board.mjs";
+import { Served, add, card, click, equal, grip, middle, person, rename, says, shown, shows, tab, text } from "./board.mjs";
 import { Hub } from "./hub.mjs";
 
 const focused = (page) => page.evaluate(() => document.activeElement.getAttribute("aria-label") ?? document.activeElement.id);
@@ -76,6 +76,42 @@ test("the board works by keyboard, and respects reduced motion", async (t) => {
   await page.waitForFunction("document.querySelectorAll('.card').length === 1");
   await click(page, "Undo");
   await page.waitForFunction("document.querySelectorAll('.card').length === 2");
+});
+
+// An open field wrote its old title back, although its user had typed nothing.
+test("a title field writes only what its user has typed, also if a peer renames or removes the card", async (t) => {
+  const served = await Served.start(t);
+  const [ada, bo] = [await person(t, served.address), await person(t, served.address)];
+  await says(ada, "Everything on");
+  await add(ada, "doing", "Bread");
+  await click(ada, "Bread: rename");
+  await rename(bo, "Bread", "Butter");
+  await grip(ada, "Butter");
+  await ada.keyboard.press("Enter");
+  await ada.waitForSelector(".draft", { hidden: true });
+  assert.deepEqual((await equal(served, ada, bo)).cards.doing, ["Butter"]);
+
+  await click(ada, "Butter: rename");
+  await ada.keyboard.type("Salt");
+  await (await grip(bo, "Butter")).click();
+  await click(bo, "Remove");
+  await shows([ada, bo], { doing: ["Salt"] });
+});
+
+test("Ctrl-Z works in a Russian layout, and the Undo of a removal never undoes later typing", async (t) => {
+  const served = await Served.start(t);
+  const page = await person(t, served.address);
+  await says(page, "Everything on");
+  await add(page, "todo", "Bread");
+  await (await grip(page, "Bread")).click();
+  await click(page, "Remove");
+  await shows([page], {});
+  await page.evaluate(() => dispatchEvent(new KeyboardEvent("keydown", { key: "я", code: "KeyZ", ctrlKey: true })));
+  await shows([page], { todo: ["Bread"] });
+  await (await grip(page, "Bread")).click();
+  await click(page, "Remove");
+  await page.type("#note", "a");
+  assert.equal(await page.$eval("#toast", (toast) => toast.hidden), true);
 });
 
 test("a new version is announced, and loads once no tab has the old one", async (t) => {
