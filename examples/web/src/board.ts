@@ -21,7 +21,7 @@ export function cards(board: Shared): readonly Card[] {
 
 /** Adds cards at the end of a column. */
 export function add(board: Shared, titles: readonly string[], column: Column): void {
-  board.$.batch(() => titles.forEach((title) => layout(board).add(board, title, column)));
+  board.$.batch(() => layout(board).add(board, titles, column));
 }
 
 export function rename(board: Shared, id: string, title: string): void {

@@ -16,9 +16,9 @@ export function addNotice(board: Shared): void {
   board.cards.insert(0, { title: NOTICE, notice: NOTICE });
 }
 
-/** Adds a card. Its initial column is stored in the card, so that a new card is one row and counts as one change. */
-export function add(board: Shared, title: string, column: Column): void {
-  board.cards.push({ title, column });
+/** Adds cards. The initial column is stored in each card, so that a new card is one row and counts as one change. */
+export function add(board: Shared, titles: readonly string[], column: Column): void {
+  for (const title of titles) board.cards.push({ title, column });
 }
 
 export function rename(board: Shared, id: string, title: string): void {

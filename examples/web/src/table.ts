@@ -38,12 +38,14 @@ export function copy(board: Shared, { id, title, column }: Card, index: number):
   board.records.upsert(id, { copy: { title, column, rank: index + 1 } });
 }
 
-export function add(board: Shared, title: string, column: Column): void {
-  // `crypto.randomUUID` is missing on plain http.
-  const id = Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
+export function add(board: Shared, titles: readonly string[], column: Column): void {
   const there = cards(board).filter((card) => card.column === column);
-  board.records.insert(id, { title, column, rank: rankAt(board, there, there.length) });
+  const first = rankAt(board, there, there.length);
+  titles.forEach((title, at) => board.records.insert(newId(), { title, column, rank: first + at }));
 }
+
+/** `crypto.randomUUID` is missing on plain http. */
+const newId = (): string => Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join("");
 
 export function rename(board: Shared, id: string, title: string): void {
   edit(board, find(cards(board), id), { title });
