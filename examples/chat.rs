@@ -8,6 +8,7 @@
 //! cargo run --example chat -- Bo TICKET      joins it, on this device or on another one
 //! ```
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use rejoin::{Grant, Here, Log, Node, Presence, Result, Space};
@@ -86,16 +87,14 @@ async fn talk(name: &str, ticket: Option<String>) -> Result<()> {
         // Stop when the input or the chat ends.
         lines.map(|line| typed.blocking_send(line)).all(|sent| sent.is_ok())
     });
-    let mut shown = None;
+    let mut shown = HashSet::new();
     loop {
         tokio::select! {
             Some(last) = messages.next() => {
-                // A message written offline can arrive with an earlier position. This terminal shows it only after a
-                // restart. An app with a window would redraw the whole list.
-                for line in last.iter().filter(|line| shown.is_none_or(|shown| line.place > shown)) {
+                // A message that was written offline arrives with an earlier position. A window would redraw the list.
+                for line in last.iter().filter(|line| shown.insert(line.place)) {
                     println!("{}: {}", line.value.from, line.value.text);
                 }
-                shown = last.last().map(|line| line.place).max(shown);
             }
             Some(others) = people.next() => println!("-- {}", who(&others)),
             // A terminal delivers whole lines, so typing is not shown. A window would call `types` at each key.

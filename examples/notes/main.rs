@@ -23,7 +23,7 @@ use rejoin::{Grant, Node, Ticket};
 
 const HELP: &str =
     "notes add TITLE [TEXT] | ls [TAG] | read NOTE | edit NOTE TEXT | find WORDS | tag NOTE TAG
-      share | sync [TICKET]      NOTE is a part of a title";
+      share | sync [TICKET]      NOTE is a part of a title, or an id";
 
 /// How long `sync` waits for a peer.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -49,8 +49,12 @@ async fn main() -> Result<()> {
 async fn run(node: &Node, words: &[&str]) -> Result<String> {
     if let ["sync", ticket] = words {
         let ticket: Ticket = ticket.parse()?;
-        let others = node.spaces().iter().any(|space| space.id() != ticket.space());
-        ensure!(!others, "there are other notes in this folder: name another one with NOTES=FOLDER");
+        // Any earlier command has created a space, also one that only reads.
+        for other in node.spaces().iter().filter(|space| space.id() != ticket.space()) {
+            let is_empty = other.objects()?.is_empty();
+            ensure!(is_empty, "there are other notes in this folder: name another one with NOTES=FOLDER");
+            node.forget(other, false).await?;
+        }
         node.join(&ticket).await?;
     }
     let notes = Notes::open(node).await?;

@@ -71,16 +71,18 @@ impl Notes {
         Ok(found)
     }
 
-    /// Returns the one note whose title contains the words.
+    /// Returns the one note that has the words as its title, in its title, or as its id.
     pub(crate) fn one(&self, words: &str) -> Result<Note> {
-        let wanted = words.to_lowercase();
-        let mut fitting = self.all()?.into_iter().filter(|note| note.title.to_lowercase().contains(&wanted));
-        match (fitting.next(), fitting.next()) {
-            (Some(note), None) => Ok(note),
-            (None, _) => bail!("no title holds `{words}`: `notes ls` shows them"),
-            (Some(one), Some(other)) => {
-                bail!("`{words}` is in `{}` and in `{}`: write more of it", one.title, other.title)
-            }
+        let (wanted, mut fitting) = (words.to_lowercase(), self.all()?);
+        fitting.retain(|note| note.title.to_lowercase().contains(&wanted) || note.id == words);
+        if fitting.iter().any(|note| note.title == words) {
+            fitting.retain(|note| note.title == words);
+        }
+        let list = || fitting.iter().map(|it| format!("\n{}  {}", it.id, it.title)).collect::<String>();
+        match &fitting[..] {
+            [note] => Ok(note.clone()),
+            [] => bail!("no title holds `{words}`: `notes ls` shows them"),
+            _ => bail!("`{words}` fits several notes: write more of the title, or the id{}", list()),
         }
     }
 

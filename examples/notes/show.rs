@@ -47,6 +47,7 @@ pub(crate) async fn show() -> Result<()> {
     let (phone, laptop) = (Device::new("phone")?, Device::new("laptop")?);
     phone.types(&["add", "Paint the boat", "Two coats, before winter."]).await?;
     phone.types(&["tag", "paint", "boat"]).await?;
+    assert_eq!(laptop.types(&["ls"]).await?, "no notes");
     meet(&phone, &laptop).await?;
 
     // No network: both write in the same text, and each adds a note.
@@ -63,5 +64,7 @@ pub(crate) async fn show() -> Result<()> {
     assert_eq!(all, "Buy brushes\nCall the harbour\nPaint the boat  #autumn  #boat");
     assert_eq!(all, laptop.types(&["ls"]).await?);
     assert_eq!(laptop.types(&["find", "shed"]).await?, "Paint the boat  #autumn  #boat");
+    laptop.types(&["add", "Paint", "A whole title wins over a part of another."]).await?;
+    assert_eq!(laptop.types(&["read", "Paint"]).await?, "A whole title wins over a part of another.");
     Ok(())
 }
