@@ -1,6 +1,7 @@
 //! Settings from environment variables.
 
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use rejoin::Builder;
@@ -31,8 +32,10 @@ pub(crate) fn default_directory() -> Result<PathBuf, Failure> {
 
 /// The passphrase of the device key: from a variable, or from a command, which can read it from the system's keychain.
 fn passphrase() -> Result<Option<String>, Failure> {
-    if let Ok(passphrase) = std::env::var("REJOIN_PASSPHRASE") {
-        return Ok(Some(passphrase));
+    /// The command may prompt the user, so a retry on a locked directory must not run it again.
+    static ANSWER: OnceLock<String> = OnceLock::new();
+    if let known @ Some(_) = std::env::var("REJOIN_PASSPHRASE").ok().or_else(|| ANSWER.get().cloned()) {
+        return Ok(known);
     }
     let Ok(line) = std::env::var("REJOIN_PASSPHRASE_COMMAND") else { return Ok(None) };
     let (shell, flag) = if cfg!(windows) { ("cmd", "/C") } else { ("sh", "-c") };
@@ -44,7 +47,7 @@ fn passphrase() -> Result<Option<String>, Failure> {
     let output = ran.map_err(|error| failed(error.to_string()))?;
     let text = String::from_utf8(output.stdout).map_err(|_| failed("its output is not UTF-8".into()))?;
     match text.lines().next().filter(|first| output.status.success() && !first.is_empty()) {
-        Some(first) => Ok(Some(first.to_owned())),
+        Some(first) => Ok(Some(ANSWER.get_or_init(|| first.to_owned()).clone())),
         None => Err(failed(format!("`{line}` ended with {}", output.status))),
     }
 }

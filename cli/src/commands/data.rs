@@ -209,6 +209,8 @@ pub(super) fn lost(node: &Node, space: &str, forget: bool, answer: &mut Answer<'
 /// Prints changes until the client disconnects or the node is closed.
 pub(super) async fn watch(node: &Node, at: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {
     let (space, wanted) = resolve::space_or_object(node, at)?;
+    // All kinds have the same rules for a path.
+    wanted.map(LwwMapView::at).transpose().map_err(rejoin::Error::from)?;
     let (mut changes, mut authors) = (space.changes(), Authors::of(&space));
     while let Some(change) = changes.next().await {
         match change {

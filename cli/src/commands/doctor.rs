@@ -256,7 +256,10 @@ async fn peers(node: &Node) -> Check {
     let (reached, all) = (kept.iter().filter(|it| it.connected).count(), kept.len());
     if all > 0 && reached == 0 && here.is_empty() {
         let why = kept.iter().find_map(|it| Some(format!(" ({}: {})", it.address, it.error.as_ref()?)));
-        let found = format!("none of {all} known addresses answers{}", why.unwrap_or_default());
+        let found = match all {
+            1 => "the only known address does not answer".to_owned(),
+            _ => format!("none of {all} known addresses answers"),
+        } + &why.unwrap_or_default();
         return Check::wrong("peers", found, "start `rejoin serve` there, or join again with a new ticket");
     }
     Check::fine(

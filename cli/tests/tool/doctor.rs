@@ -91,7 +91,7 @@ fn peers_that_do_not_answer_are_reported() {
     let (told, wrong) = said(&bo, "peers");
     assert!(!wrong && told["found"].as_str().expect("words").contains("1 of 1 known"), "{told}");
     serving.stop();
-    is_wrong(&bo, "peers", "none of 1 known", "`rejoin serve` there");
+    is_wrong(&bo, "peers", "the only known address does not answer", "`rejoin serve` there");
 }
 
 #[test]

@@ -81,6 +81,8 @@ fn missing_spaces_and_objects_are_named() {
     home.refused(&["map", "ls", "board"], USAGE, "write SPACE/PATH, such as board/tasks");
     for path in ["board/", "board//x", "board/x/", "board/a//b"] {
         home.refused(&["counter", "add", path], ERROR, "a path is one or more non-empty names");
+        // Regression: `watch` waited for ever, although no change can have such a path.
+        home.refused(&["watch", path], ERROR, "a path is one or more non-empty names");
     }
     for command in ["ticket", "ls", "export", "watch", "verify"] {
         home.refused(&[command, "nowhere"], ERROR, "there is no space `nowhere`");

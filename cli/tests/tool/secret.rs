@@ -34,3 +34,16 @@ fn a_protected_key_opens_only_with_its_passphrase() {
     home.json(&["spaces"]);
     home.run_with(&["protect"], b"\n").refused(2, "empty");
 }
+
+/// Regression: while the directory was locked, each of 40 retries asked the keychain again.
+#[test]
+fn the_passphrase_command_runs_once() {
+    let home = Home::with_space("board");
+    let (serving, runs) = (home.serve(&[]), home.folder().join("runs"));
+    std::fs::remove_file(home.data().join("rejoin.sock")).expect("removed");
+    let mut command = home.command(&["spaces"]);
+    command.env("RUNS", &runs).env("REJOIN_PASSPHRASE_COMMAND", r#"echo secret | tee -a "$RUNS""#);
+    said(command).refused(5, "process");
+    assert_eq!(std::fs::read_to_string(runs).expect("it ran"), "secret\n");
+    serving.stop();
+}
