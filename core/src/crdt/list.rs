@@ -27,7 +27,6 @@
 
 mod neighbours;
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 use core::fmt;
 use core::ops::ControlFlow;
@@ -103,16 +102,6 @@ pub struct Item {
     pub value: Value,
 }
 
-/// The decoded rows of one item.
-#[derive(Default)]
-struct Found {
-    moved: Option<Spot>,
-    home: Option<(Spot, Value)>,
-    /// Whether each row exists, even if it does not decode. A newer version may be able to read it.
-    is_moved: bool,
-    has_home: bool,
-}
-
 /// An item with its spot.
 struct Placed {
     spot: Spot,
@@ -120,11 +109,11 @@ struct Placed {
     is_moved: bool,
 }
 
-/// All items in order, and the leftover move rows of removed items.
+/// All items in order, and the removed items that have a leftover move row.
 #[derive(Default)]
 struct Whole {
     items: Vec<Placed>,
-    strays: Vec<RowKey>,
+    strays: Vec<ItemId>,
 }
 
 const VALUE: u8 = 1;
@@ -158,38 +147,26 @@ impl ListView {
     }
 
     fn whole<R: ReadRows>(&self, rows: &R) -> Result<Whole, R::Error> {
-        let mut found: BTreeMap<ItemId, Found> = BTreeMap::new();
+        // The row of a move comes just before the row of its item. It is a stray until that row is seen, even if the value
+        // does not decode: a newer version may be able to read it.
+        let (mut whole, mut moved) = (Whole::default(), None);
         rows.scan(&self.0, &[], &mut |key, entries| {
-            if let Some((part, id)) = key.element().split_last()
-                && let Some(id) = ItemId::from_bytes(id)
-            {
-                match *part {
-                    MOVED => {
-                        let found = found.entry(id).or_default();
-                        found.is_moved = true;
-                        found.moved = newest(entries, Spot::from_bytes);
-                    }
-                    VALUE => {
-                        let found = found.entry(id).or_default();
-                        found.has_home = true;
-                        found.home = newest(entries, decode_home);
-                    }
-                    _ => {}
+            match (Self::item_of(key), key.element().last()) {
+                (Some(id), Some(&MOVED)) => {
+                    whole.strays.push(id);
+                    moved = newest(entries, Spot::from_bytes);
                 }
+                (Some(id), Some(&VALUE)) => {
+                    let is_moved = whole.strays.pop_if(|stray| *stray == id).is_some();
+                    if let Some((home, value)) = newest(entries, decode_home) {
+                        let spot = moved.take().filter(|_| is_moved).unwrap_or(home);
+                        whole.items.push(Placed { spot, item: Item { id, value }, is_moved });
+                    }
+                }
+                _ => {}
             }
             ControlFlow::Continue(())
         })?;
-        let mut whole = Whole::default();
-        for (id, Found { moved, home, is_moved, has_home }) in found {
-            match home {
-                Some((home, value)) => {
-                    let (spot, item) = (moved.unwrap_or(home), Item { id, value });
-                    whole.items.push(Placed { spot, item, is_moved });
-                }
-                None if is_moved && !has_home => whole.strays.push(self.row(id, MOVED)?),
-                None => {}
-            }
-        }
         // The sort is stable, so ids order the items that share a position.
         whole.items.sort_by(|one, other| one.spot.cmp(&other.spot));
         Ok(whole)
@@ -234,19 +211,28 @@ impl ListView {
         index: usize,
         value: impl Into<Value>,
     ) -> Result<ItemId, W::Error> {
-        // The item and its position share one dot, so an insertion counts as one change.
-        let (whole, fresh) = (self.whole(rows)?, rows.fresh());
-        let spot = self.spot_at(rows, &whole.items.iter().collect::<Vec<_>>(), index, fresh)?;
-        let home = encode_home(&spot, &value.into())?;
-        let id = ItemId::new(&fresh, &home);
-        rows.put(self.row(id, VALUE)?, home)?;
-        Ok(id)
+        self.add(rows, Some(index), None, &value.into())
     }
 
     /// Adds an item at the end.
     pub fn push<W: WriteRows>(&self, rows: &mut W, value: impl Into<Value>) -> Result<ItemId, W::Error> {
-        let length = self.len(rows)?;
-        self.insert(rows, length, value)
+        self.add(rows, None, None, &value.into())
+    }
+
+    /// Adds an item at an index, or else at the end. Without a given id, it gets a new one.
+    fn add<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        index: Option<usize>,
+        id: Option<ItemId>,
+        value: &Value,
+    ) -> Result<ItemId, W::Error> {
+        // The item and its position share one dot, so an insertion counts as one change.
+        let (items, fresh) = (self.whole(rows)?.items, rows.fresh());
+        let spot = self.spot_at(rows, &items, index.unwrap_or(items.len()), fresh)?;
+        let home = encode_home(&spot, value)?;
+        let id = id.unwrap_or_else(|| ItemId::new(&fresh, &home));
+        rows.put(self.row(id, VALUE)?, home).map(|()| id)
     }
 
     /// Appends an item at most once for a key, across all replicas. Among concurrent attempts the newest wins. An attempt that is
@@ -258,13 +244,8 @@ impl ListView {
         value: impl Into<Value>,
     ) -> Result<ItemId, W::Error> {
         let id = ItemId(key.cut());
-        let row = self.row(id, VALUE)?;
-        if rows.entries(&row)?.is_empty() {
-            let whole = self.whole(rows)?;
-            let items: Vec<&Placed> = whole.items.iter().collect();
-            let fresh = rows.fresh();
-            let spot = self.spot_at(rows, &items, items.len(), fresh)?;
-            rows.put(row, encode_home(&spot, &value.into())?)?;
+        if rows.entries(&self.row(id, VALUE)?)?.is_empty() {
+            self.add(rows, None, Some(id), &value.into())?;
         }
         Ok(id)
     }
@@ -309,11 +290,8 @@ impl ListView {
 
     /// Moves an item so that it ends up at `index`. Fails if the item does not exist, or if `index` is out of range.
     pub fn move_to<W: WriteRows>(&self, rows: &mut W, id: ItemId, index: usize) -> Result<(), W::Error> {
-        let whole = self.whole(rows)?;
-        let others: Vec<&Placed> = whole.items.iter().filter(|placed| placed.item.id != id).collect();
-        if others.len() == whole.items.len() {
-            return Err(DataError::NoItem.into());
-        }
+        let mut others = self.whole(rows)?.items;
+        others.remove(others.iter().position(|placed| placed.item.id == id).ok_or(DataError::NoItem)?);
         let fresh = rows.fresh();
         let spot = self.spot_at(rows, &others, index, fresh)?;
         self.put_moved(rows, id, &spot)
@@ -324,7 +302,7 @@ impl ListView {
     fn spot_at<W: WriteRows>(
         &self,
         rows: &mut W,
-        items: &[&Placed],
+        items: &[Placed],
         index: usize,
         fresh: Dot,
     ) -> Result<Spot, W::Error> {
@@ -361,7 +339,7 @@ impl ListView {
             rows.remove(self.row(id, MOVED)?)?;
         }
         // Also remove the leftover moves of items that were removed concurrently.
-        whole.strays.into_iter().try_for_each(|stray| rows.remove(stray))
+        whole.strays.into_iter().try_for_each(|stray| rows.remove(self.row(stray, MOVED)?))
     }
 }
 

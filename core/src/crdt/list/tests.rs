@@ -228,7 +228,7 @@ fn an_undetected_copy_creates_different_item_ids() {
 
 #[test]
 fn malformed_list_rows_are_ignored() {
-    let (mut a, _, [first, ..]) = pair();
+    let (mut a, _, [first, second, _]) = pair();
     let row = |element: &[u8]| a.view().object().row(element).unwrap();
     let name = first.to_bytes();
     let strange = [
@@ -236,10 +236,28 @@ fn malformed_list_rows_are_ignored() {
         (row(&[&name[..], &[9]].concat()), vec![]),
         (row(&[&name[..], &[MOVED]].concat()), vec![3, 3, 3]),
         (row(&[&[8; 24][..], &[VALUE]].concat()), vec![200, 1]),
+        (row(&[&[8; 24][..], &[MOVED]].concat()), vec![3]),
     ];
     a.write(|_, rows| {
         strange.into_iter().try_for_each(|(key, bytes)| rows.put(key, Payload::new(bytes).unwrap()))
     })
     .unwrap();
+    assert_eq!(texts(&a), values(&["a", "b", "c"]));
+    // A newer version may read that value, so a removal must not take its move for a leftover.
+    let before = a.rows().iter().count();
+    a.remove(second).unwrap();
+    assert_eq!(a.rows().iter().count(), before - 1);
+}
+
+/// The scan reads a leftover move just before the row of some other item.
+#[test]
+fn a_leftover_move_does_not_move_another_item() {
+    let (mut a, _, ids) = pair();
+    for (id, other) in [(ids[2], ids[0]), (ids[0], ids[2])] {
+        let (spot, _) = a.view().locate(a.rows(), other).unwrap().unwrap();
+        let mut just_before = id;
+        just_before.0[NAME - 4..].fill(0);
+        a.write(|view, rows| view.put_moved(rows, just_before, &Spot::from_bytes(&spot).unwrap())).unwrap();
+    }
     assert_eq!(texts(&a), values(&["a", "b", "c"]));
 }
