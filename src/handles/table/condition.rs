@@ -16,11 +16,19 @@ pub(super) struct Condition {
 
 #[derive(Clone, Debug)]
 pub(super) enum Test {
+    /// Sorted by [`order`].
     OneOf(Vec<Value>),
     Not(Value),
     From(Bound<Value>),
     To(Bound<Value>),
     Starting(String),
+}
+
+impl Test {
+    pub(super) fn one_of(mut values: Vec<Value>) -> Self {
+        values.sort_unstable_by(order);
+        Self::OneOf(values)
+    }
 }
 
 impl Condition {
@@ -32,7 +40,7 @@ impl Condition {
             Bound::Unbounded => true,
         };
         match &self.test {
-            Test::OneOf(values) => values.iter().any(|one| compare(value, one) == Some(Ordering::Equal)),
+            Test::OneOf(values) => values.binary_search_by(|one| order(one, value)).is_ok(),
             Test::Not(other) => compare(value, other) != Some(Ordering::Equal),
             Test::From(bound) => is_beyond(bound, Ordering::Greater),
             Test::To(bound) => is_beyond(bound, Ordering::Less),
@@ -61,4 +69,9 @@ pub(super) fn compare(one: &Value, other: &Value) -> Option<Ordering> {
         }
         _ => (discriminant(one) == discriminant(other)).then(|| one.cmp(other)),
     }
+}
+
+/// [`compare`] as a total order. That works because no type sorts between whole numbers and fractions.
+fn order(one: &Value, other: &Value) -> Ordering {
+    compare(one, other).unwrap_or_else(|| one.cmp(other))
 }

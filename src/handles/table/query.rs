@@ -129,7 +129,7 @@ impl<T, K> TableQuery<T, K> {
     /// Requires a field to equal one of the values.
     pub fn one_of(mut self, field: &str, values: impl IntoIterator<Item = impl Serialize>) -> Self {
         let values = values.into_iter().map(|value| self.value(value)).collect();
-        self.with(field, Test::OneOf(values))
+        self.with(field, Test::one_of(values))
     }
 
     /// Requires a field to differ from `value`. A missing field differs from all values but null.

@@ -80,6 +80,7 @@ fn draw(table: &Table<Json>, random: &mut StdRng) -> Result<(TableQuery<Json>, R
         let (name, given, choice) =
             (*NAMES.choose(random).expect("some"), value(random), random.random_range(0..9));
         let text = given.as_str().unwrap_or("x");
+        let many: Vec<Json> = (0..5).map(|_| value(random)).collect();
         query = match choice {
             0 => query.from(name, &given),
             1 => query.above(name, &given),
@@ -87,7 +88,7 @@ fn draw(table: &Table<Json>, random: &mut StdRng) -> Result<(TableQuery<Json>, R
             3 => query.below(name, &given),
             4 => query.not(name, &given),
             5 => query.starting(name, text),
-            6 => query.one_of(name, [&given, &json!("y")]),
+            6 => query.one_of(name, &many),
             _ => query.equal(name, &given),
         };
         all.retain(|(_, record)| {
@@ -98,7 +99,8 @@ fn draw(table: &Table<Json>, random: &mut StdRng) -> Result<(TableQuery<Json>, R
                 ),
                 4 => order != Some(Ordering::Equal),
                 5 => has.as_str().is_some_and(|has| has.starts_with(text)),
-                _ => order == Some(Ordering::Equal) || (choice == 6 && has == "y"),
+                6 => many.iter().any(|one| compare(&has, one) == Some(Ordering::Equal)),
+                _ => order == Some(Ordering::Equal),
             }
         });
     }
