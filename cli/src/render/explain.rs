@@ -8,6 +8,8 @@ use crate::phrases::count;
 
 /// Longer values are truncated. They only need to be recognisable.
 const LONGEST: usize = 60;
+/// Earlier values that are shown for a row.
+const GONE: usize = 20;
 
 pub(super) fn explained(objects: &[Value], look: Look) -> String {
     objects.iter().map(|object| of_object(object, look)).collect::<Vec<_>>().join("\n\n")
@@ -62,7 +64,7 @@ fn of_row(row: &Value, is_flag: bool, look: Look) -> Vec<String> {
     if live.is_empty() {
         lines.push(look.paint(Tone::Waits, "no value"));
     }
-    lines.extend(gone.iter().map(|write| {
+    lines.extend(gone.iter().take(GONE).map(|write| {
         let how = if write["replaced"] == true { "overwritten" } else { "removed" };
         let end = match (&write["ended_by"], write["ended_at"].as_u64()) {
             (author, Some(at)) => format!("{} {}", who(author, look), when(at)),
@@ -71,6 +73,9 @@ fn of_row(row: &Value, is_flag: bool, look: Look) -> Vec<String> {
         let verb = if record.is_object() && *record != write["value"] { "had" } else { "was" };
         format!("{verb} {}, written {}; {how} by {end}", value(write), by(write, look))
     }));
+    if gone.len() > GONE {
+        lines.push(format!("and {}: --json lists them", count((gone.len() - GONE) as u64, "earlier value")));
+    }
     lines
 }
 
@@ -199,6 +204,16 @@ mod tests {
     fn ago(seconds: u64) -> u64 {
         let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970");
         u64::try_from(now.as_millis()).expect("in this age") - seconds * 1000
+    }
+
+    /// Regression: a busy counter printed a line for each addition in the log, and pushed its value off the screen.
+    #[test]
+    fn a_long_history_is_cut() {
+        let gone: Vec<Value> =
+            (0..50).map(|value| json!({ "value": value, "by": { "here": true } })).collect();
+        let lines = of_row(&json!({ "live": [], "gone": gone }), false, Look::default());
+        assert!(lines[GONE].starts_with("was 19,"), "{lines:?}");
+        assert_eq!(lines[GONE + 1..], ["and 30 earlier values: --json lists them"]);
     }
 
     #[test]

@@ -95,20 +95,28 @@ impl Elements<'_> {
 struct Reading {
     /// Writes that nothing has ended yet.
     open: BTreeMap<Dot, (RowKey, Entry)>,
-    gone: BTreeMap<RowKey, Vec<Gone>>,
+    gone: GoneByRow,
 }
+
+/// A busy row has many thousands of dead entries, so they are found by dot.
+type GoneByRow = BTreeMap<RowKey, BTreeMap<Dot, Gone>>;
 
 impl Reading {
     fn take(&mut self, elements: &Elements<'_>, delta: &Delta) {
         let killed: Vec<Dot> =
             delta.killed_ranges().flat_map(|range| self.open.range(range)).map(|(dot, _)| *dot).collect();
+        let written: BTreeMap<&RowKey, Dot> =
+            delta.put_rows().filter(|(_, key)| elements.has(key)).map(|(dot, key)| (key, dot)).collect();
         for dot in killed {
             let Some((key, entry)) = self.open.remove(&dot) else { continue };
-            let wrote = delta.put_rows().find(|(_, row)| **row == key).map(|(dot, _)| dot);
-            let by = Some(End { author: delta.replica, time: delta.timestamp(), wrote });
-            self.gone.entry(key).or_default().push(Gone { entry, by });
+            let by = Some(End {
+                author: delta.replica,
+                time: delta.timestamp(),
+                wrote: written.get(&key).copied(),
+            });
+            self.gone.entry(key).or_default().insert(dot, Gone { entry, by });
         }
-        if delta.put_rows().any(|(_, key)| elements.has(key)) {
+        if !written.is_empty() {
             let entries = delta.entries().filter(|(key, _)| elements.has(key));
             self.open.extend(entries.map(|(key, entry)| (entry.dot, (key.clone(), entry))));
         }
@@ -117,7 +125,7 @@ impl Reading {
     /// After the last delta, an open write is either live or was removed by a snapshot. The rows decide that later.
     fn close(&mut self) {
         for (key, entry) in core::mem::take(&mut self.open).into_values() {
-            self.gone.entry(key).or_default().push(Gone { entry, by: None });
+            self.gone.entry(key).or_default().insert(entry.dot, Gone { entry, by: None });
         }
     }
 
@@ -126,16 +134,15 @@ impl Reading {
         let Record { key, before, after, origin, millis, .. } = record;
         let gone = self.gone.entry(key).or_default();
         for entry in before {
-            let is_known = gone.iter().any(|gone| gone.entry.dot == entry.dot && gone.by.is_some());
+            let is_known = gone.get(&entry.dot).is_some_and(|gone| gone.by.is_some());
             if is_known || after.iter().any(|other| other.dot == entry.dot) {
                 continue;
             }
-            gone.retain(|gone| gone.entry.dot != entry.dot);
             let by = origin.map(|Origin { author, .. }| {
                 let wrote = after.iter().map(|entry| entry.dot).find(|dot| dot.replica == author);
                 End { author, time: Timestamp::from_millis(millis), wrote }
             });
-            gone.push(Gone { entry, by });
+            gone.insert(entry.dot, Gone { entry, by });
         }
     }
 }
@@ -158,7 +165,7 @@ impl<S: Store> Space<S> {
     fn newest(
         &self,
         elements: &Elements<'_>,
-        mut gone: BTreeMap<RowKey, Vec<Gone>>,
+        mut gone: GoneByRow,
         most: usize,
     ) -> Result<Newest, StoreError> {
         let mut newest = Newest { most, ..Newest::default() };
@@ -168,7 +175,7 @@ impl<S: Store> Space<S> {
             if !elements.has(key) {
                 return ControlFlow::Break(());
             }
-            let mut gone = gone.remove(key).unwrap_or_default();
+            let mut gone: Vec<Gone> = gone.remove(key).unwrap_or_default().into_values().collect();
             gone.retain(|gone| entries.iter().all(|entry| entry.dot != gone.entry.dot));
             let mut live = entries.to_vec();
             live.sort_by_key(|entry| Reverse(entry.rank()));
@@ -176,7 +183,9 @@ impl<S: Store> Space<S> {
             ControlFlow::Continue(())
         })?;
         let gone = gone.into_iter().filter(|(_, gone)| !gone.is_empty());
-        gone.for_each(|(key, gone)| newest.add(Past { key, live: Vec::new(), gone }));
+        gone.for_each(|(key, gone)| {
+            newest.add(Past { key, live: Vec::new(), gone: gone.into_values().collect() })
+        });
         Ok(newest)
     }
 
