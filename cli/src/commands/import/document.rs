@@ -34,6 +34,8 @@ fn write(document: &Document, path: &str, value: &Value, texts: &BTreeSet<String
             fields.iter().try_for_each(|(name, value)| write(document, &child(path, name), value, texts))
         }
         Value::Text(text) if old.is_none() && texts.contains(path) => document.seed_text(path, text).detach(),
+        // After an empty edit, the next read would compare all rows of the document.
+        _ if within.is_empty() => document.put(path, value).detach(),
         _ => {
             document.put(path, value).detach()?;
             document.edit(|tx| within.iter().try_for_each(|text| make_text(tx, text))).detach()

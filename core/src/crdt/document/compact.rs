@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use automerge::{ChangeHash, ReadDoc, SaveOptions};
+use automerge::{Change, ChangeHash, ReadDoc, SaveOptions};
 
 use super::Loaded;
 use super::loaded::guarded;
@@ -34,8 +34,8 @@ pub(super) fn is_boundary(hash: &ChangeHash, changes: u64) -> bool {
 
 impl Loaded {
     /// Writes a change to the rows, and compacts the document if the change is a boundary.
-    pub(super) fn keep<W: WriteRows>(&mut self, rows: &mut W, hash: ChangeHash) -> Result<(), W::Error> {
-        let mut change = self.doc.get_change_by_hash(&hash).expect("the change was just made");
+    pub(super) fn keep<W: WriteRows>(&mut self, rows: &mut W, mut change: Change) -> Result<(), W::Error> {
+        let hash = change.hash();
         let piece = Piece::Change(hash);
         let bytes = change.bytes();
         piece.put(self.view.object(), rows, &bytes)?;

@@ -3,7 +3,7 @@
 use alloc::string::String;
 
 use automerge::transaction::{CommitOptions, Transactable, Transaction};
-use automerge::{ActorId, ChangeHash, ObjId, ObjType, ROOT, ReadDoc};
+use automerge::{ActorId, Change, ChangeHash, ObjId, ObjType, ROOT, ReadDoc};
 
 use super::containers::{self, Step};
 use super::content::{self, insert_value, put_value};
@@ -92,23 +92,28 @@ impl Loaded {
             return Ok(None);
         }
         let change = containers::change(path, kind);
-        let hash = change.hash();
         self.edited();
         // A forged change may already use the actor and sequence number of this change.
-        if self.doc_mut().apply_changes([change]).is_err() {
+        if self.doc_mut().apply_changes([change.clone()]).is_err() {
             return Ok(None);
         }
-        self.keep_or_forget(rows, hash)?;
+        self.keep_or_forget(rows, change)?;
         let made = containers::find(&self.doc, path);
         made.map(Some).ok_or_else(|| wrong("a container that was made is hidden").into())
     }
 
-    pub(super) fn keep_or_forget<W: WriteRows>(
+    /// Writes the change that a transaction has just made. Automerge rebuilds it from the operations of the document.
+    pub(super) fn keep_commit<W: WriteRows>(
         &mut self,
         rows: &mut W,
         hash: ChangeHash,
     ) -> Result<(), W::Error> {
-        let kept = self.keep(rows, hash);
+        let change = self.doc.get_change_by_hash(&hash).expect("the change was just made");
+        self.keep_or_forget(rows, change)
+    }
+
+    fn keep_or_forget<W: WriteRows>(&mut self, rows: &mut W, change: Change) -> Result<(), W::Error> {
+        let kept = self.keep(rows, change);
         if kept.is_err() {
             self.forget();
         }
@@ -132,7 +137,7 @@ impl Loaded {
         };
         let (hash, _) = tx.commit_with(CommitOptions::default().with_time(seconds(rows)));
         if let Some(hash) = hash {
-            self.keep_or_forget(rows, hash)?;
+            self.keep_commit(rows, hash)?;
             rows.note_edit(None);
         }
         Ok(done)
@@ -157,7 +162,7 @@ impl Loaded {
         self.begin(rows);
         self.edited();
         let hash = self.doc_mut().empty_commit(CommitOptions::default().with_time(seconds(rows)));
-        self.keep_or_forget(rows, hash)?;
+        self.keep_commit(rows, hash)?;
         Ok(hash)
     }
 
@@ -176,10 +181,9 @@ impl Loaded {
             return self.update_text(rows, path, text);
         }
         let change = containers::seed(&names, text);
-        let hash = change.hash();
         self.edited();
-        self.doc_mut().apply_changes([change]).map_err(DataError::from)?;
-        self.keep_or_forget(rows, hash)
+        self.doc_mut().apply_changes([change.clone()]).map_err(DataError::from)?;
+        self.keep_or_forget(rows, change)
     }
 
     /// Puts a value at a path, replacing the old value and creating missing maps. Text put on an existing text is applied with

@@ -102,7 +102,7 @@ impl Loaded {
         // A transaction that is dropped rolls back.
         options.message = act(&mut tx)?;
         let (Some(hash), _) = tx.commit_with(options) else { return Ok(None) };
-        self.keep_or_forget(rows, hash)?;
+        self.keep_commit(rows, hash)?;
         let tag = blake3::hash(text.to_string().as_bytes());
         rows.note_edit(self.view.object().row(&[&tag.as_bytes()[..4], &hash.0].concat()).ok());
         Ok(Some(hash))
