@@ -72,7 +72,7 @@ impl Document {
         self.write(|loaded, tx| loaded.splice(tx, path, at, delete, insert))
     }
 
-    /// Changes the text at a path to `text`, with the smallest possible edit.
+    /// Changes the text at a path to `text`. The edit is the smallest one if at most 1,024 letters differ.
     ///
     /// **If two offline devices make the same insertion, it appears twice.** Write initial text with
     /// [`Document::seed_text`], and run a formatter on one device only.

@@ -51,6 +51,7 @@ mod revert;
 #[cfg(test)]
 mod tests;
 mod typing;
+mod update;
 mod version;
 
 use alloc::string::{String, ToString};

@@ -8,6 +8,7 @@ use automerge::transaction::{CommitOptions, Transactable, Transaction};
 use automerge::{Automerge, ChangeHash, ObjId, ObjType, PatchLog, ROOT, ReadDoc, TextEncoding, Value};
 
 use super::edit::seconds;
+use super::update::update;
 use super::version::check_known;
 use super::{Loaded, Splice, Version, content, splices, version, wrong};
 use crate::row::{DataError, WriteRows};
@@ -39,10 +40,10 @@ impl Loaded {
         Ok(())
     }
 
-    /// Replaces the content of a text with `new`, using a minimal diff. Creates the text if it is missing.
+    /// Replaces the content of a text with `new`, and writes only what differs. Creates the text if it is missing.
     pub fn update_text<W: WriteRows>(&mut self, rows: &mut W, path: &str, new: &str) -> Result<(), W::Error> {
         let text = self.text_at(rows, path)?;
-        self.edit_text(rows, &text, None, &|tx| Ok(tx.update_text(&text, new).map(|()| None)?))?;
+        self.edit_text(rows, &text, None, &|tx| update(tx, &text, new).map(|()| None))?;
         Ok(())
     }
 
@@ -109,7 +110,7 @@ impl Loaded {
     }
 }
 
-fn splice_text(tx: &mut Transaction<'_>, text: &ObjId, step: &Splice) -> Result<(), DataError> {
+pub(super) fn splice_text(tx: &mut Transaction<'_>, text: &ObjId, step: &Splice) -> Result<(), DataError> {
     let (at, delete, length) = (step.at, step.delete, tx.length(text));
     if at.checked_add(delete).is_none_or(|end| end > length) {
         return Err(wrong(std::format!("the text ends at {length}: there are no {delete} from {at} on")));

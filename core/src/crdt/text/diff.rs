@@ -8,7 +8,7 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 /// Most inserted and deleted letters that one search finds. Its time and memory grow with the square.
-const EDITS: usize = 1024;
+pub(crate) const EDITS: usize = 1024;
 /// How often the parts between aligned words are aligned again.
 const LEVELS: usize = 4;
 
@@ -16,7 +16,7 @@ const LEVELS: usize = 4;
 type Hunk = [Range<usize>; 2];
 
 /// The ranges of characters in `old` to replace, in order, each with its part of `new`.
-pub(super) fn hunks<'a>(old: &str, new: &'a str) -> Vec<(Range<usize>, &'a str)> {
+pub(crate) fn hunks<'a>(old: &str, new: &'a str) -> Vec<(Range<usize>, &'a str)> {
     let texts = [old, new].map(|text| text.chars().collect::<Vec<char>>());
     let mut diff = Diff { old: &texts[0], new: &texts[1], hunks: Vec::new(), work: 64 * EDITS * EDITS };
     diff.work += 64 * (old.len() + new.len());

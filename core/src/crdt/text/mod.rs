@@ -63,6 +63,8 @@ use super::{Standalone, view::view};
 use crate::row::{DataError, ReadRows};
 
 pub(crate) use adopt::without_deletions;
+#[cfg(feature = "document")]
+pub(crate) use diff::{EDITS, hunks};
 pub use format::{BLOCK, EMBED, OBJECT};
 pub use letters::TextEdit;
 pub use loaded::{LoadedText, TextChanges};

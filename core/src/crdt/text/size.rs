@@ -17,7 +17,7 @@ pub enum Unit {
 impl Unit {
     /// The length of a letter.
     #[inline]
-    pub(super) const fn width(self, letter: char) -> usize {
+    pub(crate) const fn width(self, letter: char) -> usize {
         match self {
             Self::Chars => 1,
             Self::Utf16 => letter.len_utf16(),
