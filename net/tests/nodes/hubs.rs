@@ -76,6 +76,8 @@ async fn more_spaces_than_streams_sync_and_carry_presence() {
     }
 }
 
+/// Both sides wait to open streams. A space whose stream opened after that of the peer kept both while it was idle, and so
+/// took the place of another space.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_released_device_syncs_as_many_spaces_as_it_can_and_is_named() {
     let [_old, new] = pair(520, "/ip4/127.0.0.1/tcp/0", true).await;
@@ -83,9 +85,10 @@ async fn a_released_device_syncs_as_many_spaces_as_it_can_and_is_named() {
         space.status().peers.iter().flat_map(|peer| &peer.parted).any(|why| why.contains("update it"))
     };
     // In steps, so that a slow machine fails only if nothing moves.
-    for count in [100, 200, 300, 400] {
+    for count in [100, 200, 300, 400, 470] {
         eventually("most sync", || new.iter().filter(|space| space.counter() == 1).count() >= count).await;
     }
+    eventually("one stream each", || new.iter().all(|space| space.replica.streams() <= 1)).await;
     eventually("the others name the cause", || new.iter().any(names_it)).await;
     assert_eq!(online(&new[0].status()), 1, "the connection holds");
 }
