@@ -13,7 +13,8 @@ use crate::row::DataError;
 
 pub(super) fn update(tx: &mut Transaction<'_>, text: &ObjId, new: &str) -> Result<(), DataError> {
     let old = tx.text(text)?;
-    let hunks = hunks(&old, new);
+    // The Unicode tables of `char::is_alphanumeric` would enlarge the module that a page loads.
+    let hunks = hunks(&old, new, |letter| !letter.is_ascii() || letter.is_ascii_alphanumeric());
     let is_large =
         hunks.iter().map(|(gone, insert)| gone.len() + insert.chars().count()).sum::<usize>() > EDITS;
     let unit = match tx.text_encoding() {

@@ -15,10 +15,11 @@ const LEVELS: usize = 4;
 /// A range of the old text, and the range of the new text that replaces it.
 type Hunk = [Range<usize>; 2];
 
-/// The ranges of characters in `old` to replace, in order, each with its part of `new`.
-pub(crate) fn hunks<'a>(old: &str, new: &'a str) -> Vec<(Range<usize>, &'a str)> {
+/// The ranges of characters in `old` to replace, in order, each with its part of `new`. `is_word` tells the letters of words.
+pub(crate) fn hunks<'a>(old: &str, new: &'a str, is_word: fn(char) -> bool) -> Vec<(Range<usize>, &'a str)> {
     let texts = [old, new].map(|text| text.chars().collect::<Vec<char>>());
-    let mut diff = Diff { old: &texts[0], new: &texts[1], hunks: Vec::new(), work: 64 * EDITS * EDITS };
+    let mut diff =
+        Diff { old: &texts[0], new: &texts[1], is_word, hunks: Vec::new(), work: 64 * EDITS * EDITS };
     diff.work += 64 * (old.len() + new.len());
     diff.compare([0..texts[0].len(), 0..texts[1].len()], LEVELS);
     let (mut letter, mut byte) = (0, 0);
@@ -33,6 +34,7 @@ pub(crate) fn hunks<'a>(old: &str, new: &'a str) -> Vec<(Range<usize>, &'a str)>
 struct Diff<'a> {
     old: &'a [char],
     new: &'a [char],
+    is_word: fn(char) -> bool,
     hunks: Vec<Hunk>,
     /// The comparisons that are left. Without any, differing parts are replaced whole.
     work: usize,
@@ -119,20 +121,21 @@ impl Diff<'_> {
         let mut words: Vec<(&[char], bool, usize)> = Vec::new();
         for (text, part, is_new) in [(self.old, &old, false), (self.new, &new, true)] {
             let mut at = part.start;
-            for word in
-                text[part.clone()].chunk_by(|one, next| one.is_alphanumeric() && next.is_alphanumeric())
+            for word in text[part.clone()].chunk_by(|one, next| (self.is_word)(*one) && (self.is_word)(*next))
             {
                 words.extend((word.len() > 1).then_some((word, is_new, at)));
                 at += word.len();
             }
         }
         words.sort_unstable();
-        let once = words.chunk_by(|one, other| one.0 == other.0).filter_map(|same| match same {
-            [(_, false, old), (_, true, new)] => Some((*old, *new)),
-            _ => None,
-        });
-        let mut pairs: Vec<(usize, usize)> = once.collect();
-        pairs.sort_unstable();
+        let mut partners = vec![None; old.len()];
+        for same in words.chunk_by(|one, other| one.0 == other.0) {
+            if let [(_, false, in_old), (_, true, in_new)] = same {
+                partners[in_old - old.start] = Some(*in_new);
+            }
+        }
+        let pairs: Vec<(usize, usize)> =
+            old.clone().zip(partners).filter_map(|(at, partner)| Some((at, partner?))).collect();
         // The longest chain of pairs that rises in both texts: the last pair for each length, and each pair's predecessor.
         let (mut ends, mut before): (Vec<usize>, Vec<Option<usize>>) = Default::default();
         for (number, pair) in pairs.iter().enumerate() {

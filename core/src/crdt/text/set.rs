@@ -50,7 +50,7 @@ impl LoadedText {
 
     /// Plans a [`LoadedText::set`] of any size.
     pub fn plan_set<W: WriteRows>(&mut self, rows: &mut W, new: &str) -> Result<Plan, W::Error> {
-        let hunks = hunks(&self.to_string(), new);
+        let hunks = hunks(&self.to_string(), new, char::is_alphanumeric);
         if !TextRule::SetNamesRuns.is_kept() {
             return self.replace_all(rows, Unit::Chars, hunks.into_iter().rev()).map(|()| Plan::default());
         }
