@@ -13,8 +13,8 @@ use std::ops::ControlFlow;
 
 /// A consistent read-only view of a space at one point in time.
 ///
-/// Drop it soon: the database cannot reuse old pages of its file while a snapshot exists. On a node in memory, the
-/// first write after each snapshot copies the whole space, unless the snapshot was dropped before.
+/// Drop it soon: the database cannot reuse old pages of its file while a snapshot exists. On a node in memory,
+/// the first write copies the whole space while a snapshot exists.
 pub struct Snapshot(
     pub(crate) rejoin_core::engine::Snapshot<Storage>,
     #[cfg(not(target_family = "wasm"))]

@@ -48,7 +48,7 @@ impl Document {
         self.write(|loaded, tx| loaded.splice_all(tx, path, &steps))
     }
 
-    /// Replaces the content of a text, by the smallest change.
+    /// Replaces the content of a text, and writes only what differs.
     #[wasm_bindgen(js_name = updateText)]
     pub fn update_text(&mut self, path: &str, new: &JsValue) -> Result<()> {
         let new = text(new)?;

@@ -1,7 +1,7 @@
 //! Changes a text to a given content.
 //!
 //! Automerge's own search keeps visible characters whole, but its time grows with the square of the difference. So a large
-//! difference is written from the bounded search of the [text type](crate::crdt::text).
+//! difference uses the faster search of the [text type](crate::crdt::text).
 
 use automerge::transaction::{Transactable, Transaction};
 use automerge::{ObjId, ReadDoc, TextEncoding};

@@ -15,7 +15,8 @@ const LEVELS: usize = 4;
 /// A range of the old text, and the range of the new text that replaces it.
 type Hunk = [Range<usize>; 2];
 
-/// The ranges of characters in `old` to replace, in order, each with its part of `new`. `is_word` tells the letters of words.
+/// The ranges of characters in `old` to replace, in order, each with its part of `new`.
+/// `is_word` says whether a character belongs to a word.
 pub(crate) fn hunks<'a>(old: &str, new: &'a str, is_word: fn(char) -> bool) -> Vec<(Range<usize>, &'a str)> {
     let texts = [old, new].map(|text| text.chars().collect::<Vec<char>>());
     let mut diff =

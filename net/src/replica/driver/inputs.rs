@@ -39,7 +39,7 @@ pub(super) fn on_opened(out: &mut Outputs, peer: PeerId, stream: Result<Stream, 
     let callers = if by_hand { streams.syncs.take_asked(&peer) } else { Callers::default() };
     match stream {
         Ok(_) if streams.excludes(&peer) => callers.answer(&Err("this device has left the space".into())),
-        // The peer was faster. If its stream is idle by now, no frame would make `close_spare` run.
+        // Keep the peer's stream. `close_spare` runs only when a frame arrives, and that stream may be idle.
         Ok(_) if !by_hand && streams.with(peer).any(|(session, _)| streams.mesh.is_active(*session)) => {}
         Ok(stream) => drop(begin(out, peer, Role::Initiator, stream, callers)),
         Err(error) => {

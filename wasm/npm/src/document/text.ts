@@ -76,7 +76,7 @@ export class Text extends Shown<string> {
   }
 
   /**
-   * Replaces the content with `text`, by the smallest change.
+   * Replaces the content with `text`. The change is the smallest one if at most 1,024 letters differ.
    *
    * **Two devices that make the same change while apart both insert it.** Write a starter text with `seed`, and run a formatter
    * on one device only.
