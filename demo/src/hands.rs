@@ -19,6 +19,8 @@ pub(crate) const SPACE: &str = "demo";
 
 /// How long a writer waits before it reconnects to a killed node.
 const GRACE: Duration = Duration::from_millis(200);
+/// A writer sends this many units even if its time is up, so that a run on a busy machine still has conflicts to check.
+const LEAST_UNITS: u64 = 6;
 
 /// A side: one node, and the journal of the edits sent to it.
 pub(crate) struct Side<'a> {
@@ -43,8 +45,8 @@ impl Side<'_> {
     /// Runs one writer.
     pub(crate) async fn work(&self, mut hand: Hand<'_>, plan: Plan) -> Result<()> {
         let mut control = Control::connect(self.data).await?;
-        for _ in 0..plan.units {
-            if Instant::now() >= plan.until {
+        for done in 0..plan.units {
+            if done >= LEAST_UNITS && Instant::now() >= plan.until {
                 break;
             }
             let edits = hand.unit();
