@@ -135,6 +135,8 @@ impl Node {
             return Err(Error::NotYetInSync);
         }
         let (device, in_space) = (self.0.keys.device().device(), space.clone());
+        // A concurrent salvage would not see what this one has recorded.
+        let _turn = space.0.single_flight.take_turn(fact::SALVAGED.into()).await;
         let mut before = Before::of(&space, &name)?;
         let done = [before.has(OTHERS), before.has(OWN)];
         let (Found { rows, counters, mut counts }, knowledge) = blocking(move || {

@@ -178,3 +178,23 @@ async fn a_salvaged_undo_replaces_the_reset_that_it_had_seen() -> Result<()> {
     assert_eq!(copy.counter("likes").get()?, 7);
     Ok(())
 }
+
+/// Regression: each call read the record of earlier salvages before the other had written it.
+#[tokio::test]
+async fn two_salvages_at_once_add_an_amount_once() -> Result<()> {
+    let home = folder();
+    let lost = node(&home).await;
+    let board = lost.create("board").await?;
+    board.counter("likes").add(5).await?;
+    let ticket = board.ticket(Grant::Write).await?;
+    lost.close().await?;
+    let node = Node::memory_builder().offline(true).open().await?;
+    let copy = node.join(&ticket).await?;
+    // A copy has the same content, so it counts as the same file.
+    let files = [file_in(&home), home.path().join("copy.redb")];
+    fs::copy(&files[0], &files[1]).expect("copied");
+    let salvage = |file| node.salvage(file, Salvage { alone: true, others: true });
+    tokio::try_join!(salvage(&files[0]), salvage(&files[1]))?;
+    assert_eq!(copy.counter("likes").get()?, 5);
+    Ok(())
+}
