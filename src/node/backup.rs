@@ -83,7 +83,7 @@ impl Node {
         for space in self.open_spaces() {
             space.replica().ready_for_backup().await?;
         }
-        let (node, path) = (self.clone(), path.as_ref().to_owned());
+        let (node, path) = (self.for_task(), path.as_ref().to_owned());
         blocking(move || {
             node.unusable().first().map(|(id, _)| node.space_by_id(id)).transpose()?;
             if !may_shrink {
@@ -136,17 +136,18 @@ impl Node {
         let path = path.as_ref().to_owned();
         let saved = verify_backup(&path, |_| {}).await?;
         let places = self.places(&saved, &what)?;
-        let made = blocking(move || load(&path, &places, progress)).await?;
+        let (made, places) = blocking(move || Ok((load(&path, &places, progress)?, places))).await?;
         let mut restored = Vec::new();
         let _turn = self.opening();
         self.check_open()?;
-        for (store, saved) in made {
-            // It may have been joined while the backup was read.
-            let id = saved.about.space;
-            if self.here(&id).is_some() {
-                let path = self.file(&id).unwrap_or_default();
-                return Err(Error::SpaceHere { space: id, path });
+        // A space may have been joined, or a name taken, while the backup was read.
+        for (space, (path, name)) in places {
+            if self.here(&space).is_some() {
+                return Err(Error::SpaceHere { space, path });
             }
+            self.check_name(&space, &name)?;
+        }
+        for (store, saved) in made {
             if let Some(directory) = self.0.directory.as_ref().filter(|_| self.is_damaged(&saved.about.space))
             {
                 directory.set_aside(&saved.about.space)?;

@@ -387,10 +387,15 @@ impl Builder {
             spaces: Mutex::default(),
             opening: Mutex::default(),
             #[cfg(not(target_family = "wasm"))]
+            closers: Default::default(),
+            #[cfg(not(target_family = "wasm"))]
             stores,
             #[cfg(not(target_family = "wasm"))]
             reach: Default::default(),
         };
+        #[cfg(not(target_family = "wasm"))]
+        let node = Node::owned(Arc::new(inner));
+        #[cfg(target_family = "wasm")]
         let node = Node(Arc::new(inner));
         for space in kept {
             let name = node.0.settings.shelf.as_ref().and_then(|shelf| shelf.name_of(&space));

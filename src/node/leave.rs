@@ -2,7 +2,6 @@
 
 use super::Node;
 use crate::place::fact;
-use crate::tasks::unbroken;
 use crate::{Error, Multiaddr, Result, Space, Ticket};
 
 impl Node {
@@ -15,11 +14,17 @@ impl Node {
         if self.0.directory.is_none() {
             return Err(Error::InMemory);
         }
-        space.write_facts(|facts| facts.set(fact::LEFT, b"1")).await?;
-        let left = self.reopen(space).await?;
-        #[cfg(not(target_family = "wasm"))]
-        self.release(left.known_peers()?);
-        Ok(left)
+        self.in_turn(space, async |node, space| {
+            if space.is_left()? {
+                return Ok(space);
+            }
+            space.write_facts(|facts| facts.set(fact::LEFT, b"1")).await?;
+            let left = node.reopen(&space).await?;
+            #[cfg(not(target_family = "wasm"))]
+            node.release(left.known_peers()?);
+            Ok(left)
+        })
+        .await
     }
 
     /// Ends this device's membership of a closed space, through the member at an address: sends the last changes, then
@@ -52,36 +57,6 @@ impl Node {
         outcome.map(|()| space)
     }
 
-    /// Reopens a space after its metadata has changed.
-    pub(super) async fn reopen(&self, space: &Space) -> Result<Space> {
-        self.reopen_after(space, async { Ok(()) }).await
-    }
-
-    /// Closes a space, runs `work` on the closed file, and reopens the space.
-    pub(super) async fn reopen_after(
-        &self,
-        space: &Space,
-        work: impl Future<Output = Result<()>> + Send + 'static,
-    ) -> Result<Space> {
-        let (node, space) = (self.clone(), space.clone());
-        unbroken(async move {
-            let id = space.id();
-            let closed = match space.close().await {
-                Ok(()) => work.await,
-                failed => failed,
-            };
-            let _turn = node.opening();
-            node.check_open()?;
-            if let Err(cause) = node.open_space(id, &[], None) {
-                node.mark_unusable(id, Some(space.name().into()), cause);
-            }
-            let space = node.space_by_id(&id)?;
-            node.keep(&space)?;
-            closed.map(|()| space)
-        })
-        .await
-    }
-
     /// Deletes a space from this device. Other devices keep their copies and are not notified. You can join again with
     /// a ticket.
     ///
@@ -89,18 +64,17 @@ impl Node {
     /// [`Error::OnlyHere`] if this device has changes that no other device is known to have, unless `even_so` is set.
     /// Nothing is deleted then.
     pub async fn forget(&self, space: &Space, even_so: bool) -> Result<()> {
-        let changes = space.status()?.unsynced;
-        if changes > 0 && !even_so {
-            return Err(Error::OnlyHere { name: space.name().to_owned(), changes });
-        }
-        let (node, space) = (self.clone(), space.clone());
-        unbroken(async move {
+        self.in_turn(space, async move |node, space| {
+            let changes = space.status()?.unsynced;
+            if changes > 0 && !even_so {
+                return Err(Error::OnlyHere { name: space.name().to_owned(), changes });
+            }
             let id = space.id();
             #[cfg(not(target_family = "wasm"))]
             let addresses = space.known_peers().unwrap_or_default();
             // Ignore a failed save: the data is deleted anyway.
             let _ = space.close().await;
-            let _turn = node.opening();
+            let _opening = node.opening();
             #[cfg(not(target_family = "wasm"))]
             node.0.stores.catalog().remove(&id);
             node.spaces_lock().remove(&id);

@@ -101,7 +101,7 @@ impl Node {
     /// # Errors
     /// [`Error::NameTaken`], or [`Error::Name`] for an invalid name.
     pub async fn rename(&self, space: &Space, name: &str) -> Result<()> {
-        let (node, id, name) = (self.clone(), space.id(), name.to_owned());
+        let (node, id, name) = (self.for_task(), space.id(), name.to_owned());
         blocking(move || {
             let _turn = node.opening();
             let space = node.space_by_id(&id)?;

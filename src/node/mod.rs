@@ -13,12 +13,15 @@ mod dialling;
 mod files;
 #[cfg(not(target_family = "wasm"))]
 mod health;
+mod join;
 mod leave;
 #[cfg(not(target_family = "wasm"))]
 mod listing;
 mod lookup;
 #[cfg(not(target_family = "wasm"))]
 mod metrics;
+#[cfg(not(target_family = "wasm"))]
+mod owner;
 mod pause;
 #[cfg(not(target_family = "wasm"))]
 mod placed;
@@ -30,6 +33,7 @@ mod purge;
 mod quarantine;
 #[cfg(not(target_family = "wasm"))]
 mod reach;
+mod reopen;
 #[cfg(not(target_family = "wasm"))]
 mod salvage;
 #[cfg(not(target_family = "wasm"))]
@@ -61,7 +65,7 @@ use crate::members::{keep_removal, membership};
 use crate::name::Name;
 use crate::place::{Directory, HostStorage, Opened, fact};
 use crate::space::{Inner as SpaceInner, elsewhere};
-use crate::{Error, Quarantined, Result, Space, Ticket};
+use crate::{Error, Quarantined, Result, Space};
 
 #[cfg(not(target_family = "wasm"))]
 pub use backup::{Restore, name_in, verify_backup};
@@ -86,12 +90,15 @@ struct Inner {
     paused: AtomicBool,
     /// See [`Builder::dormant`].
     dormant: AtomicBool,
-    /// Set when [`Node::close`] begins.
+    /// Set when [`Node::close`] begins, or when the app drops its last handle.
     closed: AtomicBool,
     /// The open spaces. An unusable file affects only its own space.
     spaces: Mutex<LiteMap<SpaceId, Result<Space, Unusable>>>,
     /// Held while a caller checks for a space and opens it.
     opening: Mutex<()>,
+    /// The calls that close a space, by its id.
+    #[cfg(not(target_family = "wasm"))]
+    closers: crate::single_flight::SingleFlight,
     /// All spaces, including those that sleep or are opened [on demand](Builder::on_demand).
     #[cfg(not(target_family = "wasm"))]
     stores: waking::Stores,
@@ -114,7 +121,12 @@ struct Inner {
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Node(Arc<Inner>);
+pub struct Node(
+    Arc<Inner>,
+    #[cfg(not(target_family = "wasm"))]
+    #[allow(dead_code, reason = "it acts when it is dropped")]
+    Option<Arc<owner::Owner>>,
+);
 
 impl Node {
     /// Opens or creates the data directory at a path, and joins the network.
@@ -194,52 +206,6 @@ impl Node {
         let nonce = random().map_err(rejoin_net::keys::KeyError::from)?;
         let genesis = Genesis::open(self.0.keys.device().device(), nonce);
         self.begin_space(genesis.space(), name, &[(fact::GENESIS, &genesis.encode())])
-    }
-
-    /// Joins a space, under the name in the ticket.
-    ///
-    /// This works offline, and returns before the data has arrived. [`Space::joined`] waits for the data. A space that
-    /// is already on this device keeps its data.
-    pub async fn join(&self, ticket: &Ticket) -> Result<Space> {
-        loop {
-            match self.join_as(ticket, &self.free_name(&ticket.space(), ticket.name(), &|_| false)).await {
-                // A concurrent call took the name first.
-                Err(Error::NameTaken(_)) => {}
-                joined => return joined,
-            }
-        }
-    }
-
-    /// Joins a space under another name.
-    pub async fn join_as(&self, ticket: &Ticket, name: &str) -> Result<Space> {
-        let space = match self.here(&ticket.space()) {
-            Some(space) if space.is_left()? => {
-                space.write_facts(|facts| facts.remove(fact::LEFT)).await?;
-                self.reopen(&space).await?
-            }
-            Some(space) => space,
-            None => {
-                let invitation = ticket.secret().map(|secret| (fact::INVITATION, secret.as_slice()));
-                self.begin_space(
-                    ticket.space(),
-                    name,
-                    &[invitation.as_slice(), &[(fact::JOINING, b"1")]].concat(),
-                )?
-            }
-        };
-        // A removed or rejected device retries with this invitation. It may not know of its removal, so always store
-        // it.
-        if let Some(secret) = ticket.secret().copied() {
-            space.write_facts(move |facts| facts.set(fact::INVITATION, &secret)).await?;
-            space.replica().invited(secret);
-        }
-        // The newest addresses come first, because this device's own tickets have room for only a few.
-        let (newest, known) = (ticket.addresses(), space.known_peers()?);
-        let peers = newest.iter().chain(known.iter().filter(|address| !newest.contains(address)));
-        let lines = peers.map(ToString::to_string).collect::<Vec<_>>().join("\n");
-        space.write_facts(move |facts| facts.set(fact::PEERS, lines.as_bytes())).await?;
-        self.keep(&space)?;
-        Ok(space)
     }
 
     /// Starts the timers of a [dormant](Builder::dormant) node, and dials the addresses from tickets.
@@ -361,9 +327,20 @@ impl Node {
         self.spaces_lock().clear();
         #[cfg(not(target_family = "wasm"))]
         if let Some(directory) = &self.0.directory {
+            // A space that is being forgotten is no longer listed, and its file is deleted under this lock.
+            let _opening = self.opening();
             directory.release();
         }
         outcome
+    }
+
+    /// Returns a handle for work that goes on if its caller is cancelled. It does not count as one of the app.
+    fn for_task(&self) -> Self {
+        Self(
+            Arc::clone(&self.0),
+            #[cfg(not(target_family = "wasm"))]
+            None,
+        )
     }
 
     fn check_open(&self) -> Result<()> {

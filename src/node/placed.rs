@@ -7,7 +7,7 @@ use rejoin_net::replica::Fence;
 
 use super::Node;
 use crate::place::fact;
-use crate::tasks::{blocking, unbroken};
+use crate::tasks::blocking;
 use crate::{Error, Multiaddr, Result, Space};
 
 impl Space {
@@ -28,11 +28,10 @@ impl Node {
         if self.0.directory.is_none() {
             return Err(Error::InMemory);
         }
-        let (node, space) = (self.clone(), space.clone());
-        unbroken(async move {
+        self.in_turn(space, async move |node, space| {
             let closed = space.close().await;
             blocking(move || {
-                let (id, _turn) = (space.id(), node.opening());
+                let (id, _opening) = (space.id(), node.opening());
                 node.check_open()?;
                 let outcome = closed.and_then(|()| {
                     let verdict = may_drop(&space.replica().last_version().ok_or_else(Error::node_closed)?);
@@ -42,8 +41,8 @@ impl Node {
                 if matches!(outcome, Ok(Ok(()))) {
                     node.0.stores.catalog().remove(&id);
                     node.spaces_lock().remove(&id);
-                } else if let Err(cause) = node.open_space(id, &[], None) {
-                    node.mark_unusable(id, Some(space.name().into()), cause);
+                } else {
+                    node.open_again(&space);
                 }
                 outcome
             })

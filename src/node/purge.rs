@@ -15,7 +15,10 @@ impl Node {
     pub async fn purge(&self, space: &Space) -> Result<Space> {
         self.check_open()?;
         let path = self.file(&space.id()).ok_or(Error::InMemory)?;
-        space.replica().forget_history().await??;
-        self.reopen_after(space, blocking(move || Ok(rewrite(&path)?))).await
+        self.in_turn(space, async move |node, space| {
+            space.replica().forget_history().await??;
+            node.reopen_after(&space, blocking(move || Ok(rewrite(&path)?))).await
+        })
+        .await
     }
 }

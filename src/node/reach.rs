@@ -53,7 +53,7 @@ async fn rounds(node: Weak<Inner>) {
     let (mut finder, mut next) = (Finder::default(), 0);
     loop {
         finder.run_for(ROUND).await;
-        let Some(node) = node.upgrade().map(Node).filter(|node| node.check_open().is_ok()) else { return };
+        let Some(node) = Node::borrowed(&node) else { return };
         if node.is_dormant() {
             continue;
         }

@@ -43,9 +43,7 @@ impl Node {
         tokio::spawn(async move {
             loop {
                 sleep(pause).await;
-                let Some(node) = node.upgrade().map(Node).filter(|node| node.check_open().is_ok()) else {
-                    return;
-                };
+                let Some(node) = Node::borrowed(&node) else { return };
                 // A panic was already reported, and the next round starts afresh.
                 let _ = tokio::task::spawn_blocking(move || node.tend()).await;
             }
@@ -150,7 +148,7 @@ impl Sleepers for ForPeers {
     }
 
     fn wake(&self, space: &SpaceId) {
-        let Some(node) = self.0.upgrade().map(Node) else { return };
+        let Some(node) = Node::borrowed(&self.0) else { return };
         let is_left =
             node.0.stores.catalog().slot(space).and_then(|slot| Some(slot.record.as_ref()?.is_left));
         if is_left != Some(true) {

@@ -173,6 +173,7 @@ impl Node {
 
     /// Closes a space of a closing node, and records it if there is an index.
     pub(super) async fn close_space(&self, space: &Space) -> Result<()> {
+        let _turn = self.take_turn(space).await;
         if self.0.stores.index.is_none() {
             return space.close().await;
         }

@@ -269,6 +269,11 @@ impl Directory {
         }
     }
 
+    /// Makes the next node of this process wait until the directory is unlocked.
+    pub(crate) fn announce_release(&self) {
+        self.lock.lock().unwrap_or_else(PoisonError::into_inner).iter().for_each(NodeLock::announce_release);
+    }
+
     /// Unlocks the directory as soon as all its files are closed.
     pub(crate) fn release(&self) {
         self.lock.lock().unwrap_or_else(PoisonError::into_inner).take();

@@ -57,11 +57,16 @@ impl NodeLock {
             taken => Ok(Self { canonical, shared: Arc::new(taken?), ports: None }),
         }
     }
+
+    /// From now on, the next node waits for this lock and these ports.
+    pub(super) fn announce_release(&self) {
+        let Self { canonical, shared, ports } = self;
+        closing().push(Closing { canonical: canonical.clone(), lock: shared.watch(), ports: ports.clone() });
+    }
 }
 
 impl Drop for NodeLock {
     fn drop(&mut self) {
-        let canonical = std::mem::take(&mut self.canonical);
-        closing().push(Closing { canonical, lock: self.shared.watch(), ports: self.ports.take() });
+        self.announce_release();
     }
 }

@@ -21,6 +21,7 @@ mod held;
 mod kinds;
 mod leaving;
 mod names;
+mod overlapping;
 mod pausing;
 mod presence;
 mod queries;

@@ -1,0 +1,55 @@
+//! Tells the app's handles of a node from those that its background tasks borrow.
+//!
+//! A task may be at work when the app drops its last handle. The node counts as dropped from that moment, so the next
+//! one in its directory waits for the task, and does not fail as it would beside a running node.
+
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
+
+use super::{Inner, Node};
+
+/// Shared by the app's handles.
+pub(super) struct Owner(Arc<Inner>);
+
+impl Drop for Owner {
+    fn drop(&mut self) {
+        self.0.closed.store(true, Ordering::SeqCst);
+        if let Some(directory) = &self.0.directory {
+            directory.announce_release();
+        }
+    }
+}
+
+impl Node {
+    pub(super) fn owned(inner: Arc<Inner>) -> Self {
+        Self(Arc::clone(&inner), Some(Arc::new(Owner(inner))))
+    }
+
+    /// Returns a handle for a background task, unless the node is closed or dropped.
+    pub(super) fn borrowed(inner: &Weak<Inner>) -> Option<Self> {
+        Some(Self(inner.upgrade()?, None)).filter(|node| node.check_open().is_ok())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Error, Result};
+
+    /// Regression: a hub that was dropped during a check of its spaces could not be opened again at once.
+    #[tokio::test]
+    async fn the_next_node_waits_for_a_task_of_a_dropped_one() -> Result<()> {
+        let home = tempfile::tempdir().expect("a folder");
+        let open = || Node::builder(home.path()).offline(true).open();
+        let node = open().await?;
+        let weak = Arc::downgrade(&node.0);
+        let (copy, task) = (node.clone(), Node::borrowed(&weak).expect("it runs"));
+        drop(node);
+        assert!(matches!(open().await, Err(Error::Lock(_))), "the app still has a handle");
+        drop(copy);
+        assert!(Node::borrowed(&weak).is_none(), "no new work begins");
+        // This runs only once `open` waits.
+        tokio::spawn(async move { drop(task) });
+        open().await?.close().await
+    }
+}
