@@ -75,10 +75,24 @@ async function shadow(file, lines) {
   await writeFile(path, lines + (await readFile(path, "utf8")).replace(lines, ""));
 }
 
+/** The generated bindings take any value for a string. With a number or an object, they corrupt the module's heap. */
+async function checkStrings(folder, root) {
+  const path = new URL(`${folder}glue.js`, dist);
+  const head = "function passStringToWasm0(arg, malloc, realloc) {\n";
+  const [before, after] = (await readFile(path, "utf8")).split(head);
+  if (after === undefined) throw new Error(`${folder}glue.js passes strings in another way now: adapt checkStrings`);
+  const check = "    checkString(arg);\n";
+  await writeFile(path, before + head + check + after.replace(check, ""));
+  await shadow(`${folder}glue.js`, `import { checkString } from "${root}/errors.js";\n`);
+}
+
 const paced = (folder) => `import { pace as queueMicrotask } from "${folder}/task.js";\n`;
 await shadow("glue.js", paced("."));
 await shadow("network/glue.js", `${paced("..")}import { WebSocket, Window } from "./globals.js";\n`);
-for (const folder of ["./", "document/", "network/"]) await shorten(folder);
+for (const folder of ["./", "document/", "network/"]) {
+  await checkStrings(folder, folder === "./" ? "." : "..");
+  await shorten(folder);
+}
 console.log(`${"".padEnd(28)}${Object.keys(presses).map((head) => head.padStart(12)).join("")}`);
 // What comes with the first of them, the others need not bring.
 const scripts = await bundle();

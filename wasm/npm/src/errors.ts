@@ -59,3 +59,8 @@ export class RejoinError extends Error {
     return typeof it === "object" && it?.name === "RejoinError" && typeof it.code === "string";
   }
 }
+
+/** Refuses an argument that is no string. The generated bindings call it. @internal */
+export function checkString(value: unknown): void {
+  if (typeof value !== "string") throw new RejoinError("VALUE", `an argument must be a string, not ${value === null ? "null" : typeof value}`);
+}
