@@ -186,7 +186,11 @@ impl Space {
     /// Returns a ticket with which any device can join.
     pub fn ticket(&self) -> Promise {
         let space = self.0.clone();
-        promise(async move { Ok(space.ticket(Grant::Write).await.map_err(thrown)?.to_string().into()) })
+        let explained = |error: rejoin::Error| match error.needs_invitation() {
+            true => fail("MEMBERS", "a closed space has no plain ticket: use `members.invite(role)`"),
+            false => thrown(error),
+        };
+        promise(async move { Ok(space.ticket(Grant::Write).await.map_err(explained)?.to_string().into()) })
     }
 
     /// Returns the root hash of the stored data. Equal roots mean equal data.

@@ -40,6 +40,7 @@ export type OpenOptions = {
 /** A database: the spaces of this device. */
 export class Db {
   readonly #spaces = new Map<string, Space>();
+  #closing: Promise<void> | undefined;
 
   /** @internal */
   constructor(
@@ -160,9 +161,15 @@ export class Db {
   async create<S extends Schema>(schema: S, { name, closed = false }: { name?: string; closed?: boolean } = {}): Promise<Board<S>> {
     await loaded(schema);
     const names = new Set(this.spaces.map((space) => space.name));
-    let free = name ?? "space";
-    for (let number = 2; name === undefined && names.has(free); number += 1) free = `space-${number}`;
-    return this.#space(await this.home.create(free, closed)).open(schema);
+    for (let number = 1; ; number += 1) {
+      const free = name ?? (number === 1 ? "space" : `space-${number}`);
+      if (name === undefined && names.has(free)) continue;
+      const made = await this.home.create(free, closed).catch((error: RejoinError) => {
+        // Another call or tab may take the name first.
+        if (name !== undefined || error.code !== "NAME") throw error;
+      });
+      if (made !== undefined) return this.#space(made).open(schema);
+    }
   }
 
   /** Joins the space of a ticket. This works offline too: the data arrives when a peer connects. */
@@ -175,8 +182,13 @@ export class Db {
    * Stores pending changes and closes the database. Handles keep their last values and reject writes.
    *
    * Fails if a change that was not awaited could not be stored. The database is closed in that case too.
+   * A later call only waits for the first.
    */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    return this.#closing?.catch(() => {}) ?? (this.#closing = this.#close());
+  }
+
+  async #close(): Promise<void> {
     if (canWrite()) for (const space of this.#spaces.values()) space.lastLook();
     try {
       await this.home.close();

@@ -26,6 +26,32 @@ async function devices(t) {
   return { start, other: net.dbs[0] };
 }
 
+// Regression: the second call took the name that the first had not yet used, and failed.
+test("spaces that are created at the same time get different names", async (t) => {
+  const db = await (await devices(t)).start();
+  await Promise.all([1, 2, 3].map(() => db.create(schema)));
+  assert.deepEqual(names(db), ["space", "space-2", "space-3"]);
+  await assert.rejects(db.create(schema, { name: "space" }), { code: "NAME" });
+});
+
+// Regression: it could fail with "the node is closed", or return while the folder was still locked.
+test("a second close waits for the first, whenever it begins", async (t) => {
+  const db = await (await devices(t)).start();
+  (await db.create(schema)).likes.add();
+  let isClosed = false;
+  const later = [db.close().then(() => (isClosed = true))];
+  while (!isClosed) {
+    later.push(db.close().then(() => isClosed));
+    await new Promise(setImmediate);
+  }
+  assert.ok((await Promise.all(later)).every(Boolean));
+});
+
+test("a closed space says how to invite", async (t) => {
+  const board = await (await (await devices(t)).start()).create(schema, { closed: true });
+  await assert.rejects(board.$.ticket(), { code: "MEMBERS", message: /members\.invite/ });
+});
+
 test("a space is created once, keeps a new name, and stays deleted", async (t) => {
   const { start } = await devices(t);
   let db = await start();
