@@ -283,13 +283,17 @@ impl Space {
     /// # Errors
     /// [`Error::Damaged`] names the first inconsistency.
     pub async fn verify_telling(&self, mut progress: impl FnMut(u64, u64) + Send + 'static) -> Result<()> {
-        let replica = self.0.replica.clone();
+        let space = self.clone();
         let check = move || {
+            let replica = space.replica();
             let (moment, rows) = replica.moment()?;
             // Any key will do: it only verifies signatures.
             let verifier = Ed25519::from_seed([0; 32]);
             let found = |damage: fn(String) -> Error, wrong| {
-                // A commit that failed during the check does not mean that the file is damaged.
+                // A close or a failed commit during the check does not mean that the file is damaged.
+                if let Some(closed) = space.check_open().err().filter(Error::is_node_closed) {
+                    return closed;
+                }
                 if moment.store().is_given_up() {
                     return Error::Store(StoreError::Io(wrong));
                 }

@@ -139,3 +139,18 @@ async fn a_restore_changes_nothing_if_a_name_or_a_space_appears_while_it_reads()
     }
     Ok(())
 }
+
+/// Regression: `rejoin verify` reported damage, with exit code 4, if the node was stopped during the check.
+#[tokio::test]
+async fn a_check_that_a_close_interrupts_reports_no_damage() -> Result<()> {
+    let home = folder();
+    let node = offline(&home).await?;
+    let board = node.create("board").await?;
+    // Enough rows for a report of progress.
+    (0..4096).try_for_each(|tag| board.set::<u32>("tags").insert(tag).detach())?;
+    board.saved().await?;
+    let runtime = tokio::runtime::Handle::current();
+    let outcome = board.verify_telling(move |_, _| runtime.block_on(node.close()).expect("closed")).await;
+    assert!(outcome.as_ref().is_err_and(Error::is_node_closed), "{outcome:?}");
+    Ok(())
+}
