@@ -144,7 +144,7 @@ export class Owner {
     this.#awaitEnd(guest);
     const there = new Set(this.store.spaces.map((space) => space.id()));
     for (const id of spaces) if (there.has(id)) guest.spaces.set(id, Promise.resolve());
-    for (const space of this.store.spaces) await this.#give(guest, space);
+    await Promise.all(this.store.spaces.map((space) => this.#give(guest, space)));
     if (this.#guests.get(guest.id) !== guest) return;
     this.store.links.add(peer, (message) => guest.wire.send({ kind: "carry", message }), { tab: true });
     guest.wire.send({ kind: "linked", lacks: spaces.filter((id) => !guest.spaces.has(id)) });
@@ -171,6 +171,8 @@ export class Owner {
     // An earlier tab's writes under this lease may be in memory only. Writes that cannot be stored are rolled back.
     await space.settled().catch(() => {});
     if (this.#resigned) return;
+    // It may have been deleted during the wait.
+    if (!this.store.spaces.some((here) => here.id() === id)) return void guest.spaces.delete(id);
     guest.wire.send({ kind: "space", kept: [id, space.image(), space.facts()] });
   }
 

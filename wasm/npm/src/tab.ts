@@ -198,7 +198,7 @@ export class Tab implements Home {
       });
     }
     this.#closed = true;
-    const closed = new RejoinError("CLOSED", "the database is closed");
+    const closed = (this.#dead = new RejoinError("CLOSED", "the database is closed"));
     this.#joins?.reject(closed);
     this.#wire?.send({ kind: "bye" });
     this.#leave();

@@ -39,6 +39,33 @@ test("a request with a huge timeout waits until the tab is closed", async () => 
   await tab.close();
   hall.close();
   await heard;
+  // Regression: a later request waited ten seconds, and then blamed the owner.
+  await assert.rejects(tab.leave("space"), { code: "CLOSED" });
+});
+
+// Regression: the owner read the deleted space, and the tab's `open` failed with "the node is closed".
+test("a tab opens although a space is deleted while the owner sends it", async (t) => {
+  locks(t, (_, ...how) => (how[0].mode === "shared" ? new Promise(() => {}) : how.at(-1)()));
+  const path = await mkdtemp(join(tmpdir(), "rejoin-"));
+  const store = await openStore({ storage: await openFolder(path) });
+  const [deleted] = [await store.create("deleted", false), await store.create("kept", false)];
+  t.mock.method(Object.getPrototypeOf(deleted), "settled", async function () {
+    if (this.id() === deleted.id()) await store.delete(this.id(), true);
+  });
+  const halls = [channel(names.owner("deleting")), channel(names.owner("deleting"))];
+  const [tab, owner] = [new Tab("deleting", halls[0], undefined), new Owner("deleting", halls[1], store)];
+  t.after(async () => {
+    await tab.close();
+    owner.resign();
+    await store.close();
+    for (const hall of halls) hall.close();
+    await rm(path, { recursive: true });
+  });
+  halls[0].hear((call) => tab.heard(call));
+  halls[1].hear((call) => owner.heard(call));
+  owner.announce();
+  await tab.joined;
+  assert.deepEqual(tab.node.spaces().map((space) => space.name()), ["kept"]);
 });
 
 test("a tab gets an error if the next owner lacks its space, and can join it again", async (t) => {
