@@ -121,12 +121,7 @@ struct Inner {
 /// # }
 /// ```
 #[derive(Clone)]
-pub struct Node(
-    Arc<Inner>,
-    #[cfg(not(target_family = "wasm"))]
-    #[allow(dead_code, reason = "it acts when it is dropped")]
-    Option<Arc<owner::Owner>>,
-);
+pub struct Node(Arc<Inner>, #[cfg(not(target_family = "wasm"))] Option<Arc<owner::Owner>>);
 
 impl Node {
     /// Opens or creates the data directory at a path, and joins the network.
@@ -334,13 +329,10 @@ impl Node {
         outcome
     }
 
-    /// Returns a handle for work that goes on if its caller is cancelled. It does not count as one of the app.
+    /// In a page, no other node waits for this one.
+    #[cfg(target_family = "wasm")]
     fn for_task(&self) -> Self {
-        Self(
-            Arc::clone(&self.0),
-            #[cfg(not(target_family = "wasm"))]
-            None,
-        )
+        self.clone()
     }
 
     fn check_open(&self) -> Result<()> {

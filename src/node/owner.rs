@@ -25,6 +25,13 @@ impl Node {
         Self(Arc::clone(&inner), Some(Arc::new(Owner(inner))))
     }
 
+    /// Returns a handle for work that goes on if its caller is cancelled.
+    pub(super) fn for_task(&self) -> Self {
+        let mut node = self.clone();
+        node.1.take();
+        node
+    }
+
     /// Returns a handle for a background task, unless the node is closed or dropped.
     pub(super) fn borrowed(inner: &Weak<Inner>) -> Option<Self> {
         Some(Self(inner.upgrade()?, None)).filter(|node| node.check_open().is_ok())

@@ -192,8 +192,9 @@ impl Directory {
     /// Deletes the files of a space.
     pub(crate) fn remove(&self, space: &SpaceId) -> Result<()> {
         let path = self.file(space);
-        // It exists only after a crash, until the space is opened.
+        // These two exist only after a crash: during a large sync, and during a purge.
         let _ = fs::remove_file(side_file(&path));
+        let _ = fs::remove_file(path.with_extension(format!("{EXTENSION}.new")));
         let _ = fs::remove_file(checksum_file(&path));
         fs::remove_file(&path).map_err(|error| Error::Io { path, error })?;
         self.label(space).remove();

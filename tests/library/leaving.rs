@@ -126,3 +126,15 @@ async fn a_ticket_passes_on_the_newest_addresses() {
     let passed_on = board.ticket(Grant::Write).await.expect("a ticket");
     assert_eq!(passed_on.addresses(), [5, 2, 1, 3].map(dead));
 }
+
+/// Regression: the copy stayed, with all the data of the forgotten space.
+#[tokio::test]
+async fn forget_deletes_the_copy_that_a_crashed_purge_has_left() -> rejoin::Result<()> {
+    let home = folder();
+    let node = crate::reopening::offline(&home).await?;
+    let (board, spaces) = (node.create("board").await?, home.path().join("node/spaces"));
+    std::fs::write(spaces.join(format!("{}.redb.new", board.id())), "rows").expect("written");
+    node.forget(&board, true).await?;
+    assert_eq!(spaces.read_dir().expect("a folder").count(), 0);
+    Ok(())
+}

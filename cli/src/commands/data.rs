@@ -206,7 +206,7 @@ pub(super) fn lost(node: &Node, space: &str, forget: bool, answer: &mut Answer<'
     Ok(())
 }
 
-/// Prints changes until the client disconnects or the node is closed.
+/// Prints changes until the client disconnects or the node is closed. Fails if only the space is closed.
 pub(super) async fn watch(node: &Node, at: &str, answer: &mut Answer<'_>) -> Result<(), Failure> {
     let (space, wanted) = resolve::space_or_object(node, at)?;
     // All kinds have the same rules for a path.
@@ -228,8 +228,14 @@ pub(super) async fn watch(node: &Node, at: &str, answer: &mut Answer<'_>) -> Res
             _ => {}
         }
         if !answer.is_heard() {
-            break;
+            return Ok(());
         }
     }
-    Ok(())
+    if node.space_by_id(&space.id()).is_err_and(|error| error.is_node_closed()) {
+        return Ok(());
+    }
+    let name = space.name();
+    Err(Failure::other(format!(
+        "the watch has ended, because `{name}` was purged, left, joined again or removed"
+    )))
 }

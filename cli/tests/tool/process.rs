@@ -199,6 +199,22 @@ fn a_watch_ends_when_its_node_stops() {
     assert!(said.code == 1 && said.err.contains("lost the connection to the running node"), "{said:?}");
 }
 
+/// Regression: it ended with exit code 0 and no word, although the space went on changing.
+#[test]
+fn a_watch_says_that_a_purge_has_ended_it() {
+    let home = Home::with_space("board");
+    let serving = home.serve(&[]);
+    let watching = Process::start(home.command(&["watch", "board"]));
+    wait_for("the watch to begin", || {
+        home.json(&["counter", "add", "board/n"]);
+        watching.line_within(Duration::from_millis(200)).is_some()
+    });
+    home.json(&["purge", "board"]);
+    let said = watching.finish();
+    assert!(said.code == 1 && said.err.contains("`board` was purged"), "{said:?}");
+    serving.stop();
+}
+
 #[test]
 fn requests_on_one_connection_may_be_pipelined() {
     let home = Home::with_space("board");
