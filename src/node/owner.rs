@@ -50,13 +50,13 @@ mod tests {
         let open = || Node::builder(home.path()).offline(true).open();
         let node = open().await?;
         let weak = Arc::downgrade(&node.0);
-        let (copy, task) = (node.clone(), Node::borrowed(&weak).expect("it runs"));
+        let (copy, tasks) = (node.clone(), [Node::borrowed(&weak).expect("it runs"), node.for_task()]);
         drop(node);
         assert!(matches!(open().await, Err(Error::Lock(_))), "the app still has a handle");
         drop(copy);
         assert!(Node::borrowed(&weak).is_none(), "no new work begins");
         // This runs only once `open` waits.
-        tokio::spawn(async move { drop(task) });
+        tokio::spawn(async move { drop(tasks) });
         open().await?.close().await
     }
 }
