@@ -132,7 +132,7 @@ async fn a_restore_changes_nothing_if_a_name_or_a_space_appears_while_it_reads()
             let added = async { if joins { bo.join(&ticket).await } else { bo.create("notes").await } };
             runtime.block_on(added).expect("added");
         };
-        let error = bo.restore(&file, Restore::default(), interfere).await.err().expect("refused");
+        let error = bo.restore(&file, Restore::default(), interfere).await.expect_err("refused");
         assert!(matches!((joins, &error), (true, Error::SpaceHere { .. }) | (false, Error::NameTaken(_))));
         bo.close().await?;
         assert_eq!(offline(&away).await?.space_ids().len(), 1, "{error}");
