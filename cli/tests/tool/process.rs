@@ -185,15 +185,21 @@ fn the_data_directory_comes_from_the_environment_too() {
     assert!(home.folder().join(".local/share/rejoin/spaces").is_dir());
 }
 
-#[test]
-fn a_watch_ends_when_its_node_stops() {
-    let home = Home::with_space("board");
-    let serving = home.serve(&[]);
+/// Starts `rejoin watch board`, and waits until it prints a change.
+fn watch_board(home: &Home) -> Process {
     let watching = Process::start(home.command(&["watch", "board"]));
     wait_for("the watch to begin", || {
         home.json(&["counter", "add", "board/n"]);
         watching.line_within(Duration::from_millis(200)).is_some()
     });
+    watching
+}
+
+#[test]
+fn a_watch_ends_when_its_node_stops() {
+    let home = Home::with_space("board");
+    let serving = home.serve(&[]);
+    let watching = watch_board(&home);
     serving.process.kill();
     let said = watching.finish();
     assert!(said.code == 1 && said.err.contains("lost the connection to the running node"), "{said:?}");
@@ -204,11 +210,7 @@ fn a_watch_ends_when_its_node_stops() {
 fn a_watch_says_that_a_purge_has_ended_it() {
     let home = Home::with_space("board");
     let serving = home.serve(&[]);
-    let watching = Process::start(home.command(&["watch", "board"]));
-    wait_for("the watch to begin", || {
-        home.json(&["counter", "add", "board/n"]);
-        watching.line_within(Duration::from_millis(200)).is_some()
-    });
+    let watching = watch_board(&home);
     home.json(&["purge", "board"]);
     let said = watching.finish();
     assert!(said.code == 1 && said.err.contains("`board` was purged"), "{said:?}");
