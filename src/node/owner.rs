@@ -1,7 +1,7 @@
-//! Tells the app's handles of a node from those that its background tasks borrow.
+//! Separates the app's handles of a node from those of its background tasks.
 //!
-//! A task may be at work when the app drops its last handle. The node counts as dropped from that moment, so the next
-//! one in its directory waits for the task, and does not fail as it would beside a running node.
+//! A task may still run when the app drops its last handle. The node counts as dropped from that moment. So the next
+//! `open` of its directory waits for the task, instead of failing on the lock.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};

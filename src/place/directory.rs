@@ -192,7 +192,7 @@ impl Directory {
     /// Deletes the files of a space.
     pub(crate) fn remove(&self, space: &SpaceId) -> Result<()> {
         let path = self.file(space);
-        // These two exist only after a crash: during a large sync, and during a purge.
+        // A crash during a large sync leaves the first file behind, and one during a purge the second.
         let _ = fs::remove_file(side_file(&path));
         let _ = fs::remove_file(path.with_extension(format!("{EXTENSION}.new")));
         let _ = fs::remove_file(checksum_file(&path));
