@@ -104,6 +104,7 @@ impl<S: Store> Space<S> {
             staged.len() == 1 && names <= 1 && self.undo.limit == 0 && self.permissions.may_write();
         let pending = pending.as_mut().filter(|_| is_plain)?;
         let (key, staged) = staged.row_mut(0);
+        let row = self.overlay.changes().rows.newest(key)?;
         let added = key.as_bytes().len() + staged.payload.as_ref()?.len() + PUT_BYTES + KILL_BYTES;
         let (offset, bytes) = (pending.offset(&dot)?, pending.bytes + added);
         let size = Size {
@@ -115,7 +116,7 @@ impl<S: Store> Space<S> {
         if staged.is_dropped || !size.fits() {
             return None;
         }
-        let before = self.overlay.amend(key, dot, &mut staged.payload)?;
+        let before = self.overlay.amend(row, dot, &mut staged.payload)?;
         if let Some(kill) = pending.offset(&before).and_then(|before| pending.replaced(before)) {
             pending.set_replaced(offset, kill);
         }

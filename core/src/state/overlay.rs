@@ -364,19 +364,18 @@ impl<S: Store> Overlay<S> {
         &self.open.rows[row].row
     }
 
-    /// A faster [`Overlay::replace_row`] for the newest row, if it holds only a pending entry and no index lists it.
+    /// A faster [`Overlay::replace_row`] for a loaded row that holds only a pending entry, if no index lists it.
     ///
     /// Takes the payload, and returns the dot that it replaces. Otherwise it changes nothing.
     #[inline]
-    pub(crate) fn amend(&mut self, key: &RowKey, dot: Dot, payload: &mut Option<Payload>) -> Option<Dot> {
-        let number = self.open.rows.newest(key)?;
+    pub(crate) fn amend(&mut self, number: u32, dot: Dot, payload: &mut Option<Payload>) -> Option<Dot> {
         let [before] = self.live(number) else { return None };
         let (replaced, offset) = (before.dot, self.pending.offset(&before.dot)?);
         let payload =
             payload.take_if(|new| !self.indexes.may_list(new) && !self.indexes.may_list(&before.payload))?;
         self.pending.rows[offset] = DEAD;
         self.pending.push(dot, number);
-        self.recent.push(key);
+        self.recent.push(self.open.rows.key(number));
         self.open.amend(number, dot, payload);
         Some(replaced)
     }

@@ -14,8 +14,12 @@ const BLOCK: usize = if cfg!(test) { 4 } else { 256 };
 /// See the module page.
 #[derive(Clone, Default)]
 pub(crate) struct DotMap {
-    /// Blocks in ascending order. None of them is empty.
-    replicas: BTreeMap<ReplicaId, Vec<Block>>,
+    /// The position of each replica in `blocks`.
+    replicas: BTreeMap<ReplicaId, usize>,
+    /// The replica of the last insertion, with its position.
+    last: Option<(ReplicaId, usize)>,
+    /// The blocks of each replica, in ascending order. None of them is empty.
+    blocks: Vec<Vec<Block>>,
     len: usize,
 }
 
@@ -83,25 +87,39 @@ impl DotMap {
         self.len
     }
 
+    fn blocks_of(&self, replica: &ReplicaId) -> &[Block] {
+        self.replicas.get(replica).map_or(&[], |at| &self.blocks[*at])
+    }
+
     pub(crate) fn get(&self, dot: &Dot) -> Option<u32> {
-        let blocks = self.replicas.get(&dot.replica)?;
+        let blocks = self.blocks_of(&dot.replica);
         let block = &blocks[block_of(blocks, dot.seq)?];
         block.find(dot.seq).map(|at| block.cells[at].1)
     }
 
     /// Returns the number that the dot had before.
-    pub(crate) fn insert(&mut self, Dot { replica, seq }: Dot, number: u32) -> Option<u32> {
-        let blocks = self.replicas.entry(replica).or_default();
-        let cell = (lower(seq), number);
-        if let Some(last) = blocks.last_mut()
-            && last.covers(seq)
+    #[inline]
+    pub(crate) fn insert(&mut self, dot: Dot, number: u32) -> Option<u32> {
+        if let Some((_, at)) = self.last.filter(|(replica, _)| *replica == dot.replica)
+            && let Some(last) = self.blocks[at].last_mut()
+            && last.covers(dot.seq)
             && last.cells.len() < BLOCK
-            && last.cells.last().is_some_and(|last| last.0 < cell.0)
+            && last.cells.last().is_some_and(|last| last.0 < lower(dot.seq))
         {
             self.len += 1;
-            last.cells.push(cell);
+            last.cells.push((lower(dot.seq), number));
             return None;
         }
+        self.insert_anywhere(dot, number)
+    }
+
+    fn insert_anywhere(&mut self, Dot { replica, seq }: Dot, number: u32) -> Option<u32> {
+        let at = *self.replicas.entry(replica).or_insert_with(|| {
+            self.blocks.push(Vec::new());
+            self.blocks.len() - 1
+        });
+        self.last = Some((replica, at));
+        let (blocks, cell) = (&mut self.blocks[at], (lower(seq), number));
         let before = block_of(blocks, seq);
         let next = before.map_or(0, |index| index + 1);
         let index = match before.filter(|index| blocks[*index].covers(seq)) {
@@ -139,7 +157,7 @@ impl DotMap {
     }
 
     pub(crate) fn remove(&mut self, dot: &Dot) -> Option<u32> {
-        let blocks = self.replicas.get_mut(&dot.replica)?;
+        let blocks = &mut self.blocks[*self.replicas.get(&dot.replica)?];
         let index = block_of(blocks, dot.seq)?;
         let at = blocks[index].find(dot.seq)?;
         let cells = &mut blocks[index].cells;
@@ -155,7 +173,7 @@ impl DotMap {
 
     /// The seqs of a replica from a dot on, ascending, with their numbers.
     pub(crate) fn seqs_from(&self, first: Dot) -> impl Iterator<Item = (u64, u32)> {
-        seqs_from(self.replicas.get(&first.replica).map_or(&[], Vec::as_slice), first.seq)
+        seqs_from(self.blocks_of(&first.replica), first.seq)
     }
 
     /// The same seqs up to `last`, block by block. A vector takes a whole block several times faster than single seqs.
@@ -164,7 +182,7 @@ impl DotMap {
         first: Dot,
         last: u64,
     ) -> impl Iterator<Item = impl Iterator<Item = (u64, u32)>> {
-        let blocks = self.replicas.get(&first.replica).map_or(&[][..], Vec::as_slice);
+        let blocks = self.blocks_of(&first.replica);
         let blocks = blocks[block_of(blocks, first.seq).unwrap_or(0)..].iter();
         blocks.take_while(move |block| block.bound <= last).map(move |block| {
             block.seqs(first.seq, last.checked_add(1).map_or(block.cells.len(), |end| block.position(end)))
@@ -173,8 +191,8 @@ impl DotMap {
 
     /// The dots from `first` on, ascending.
     pub(crate) fn from(&self, first: Dot) -> impl Iterator<Item = (Dot, u32)> {
-        self.replicas.range(first.replica..).flat_map(move |(replica, blocks)| {
-            let seqs = seqs_from(blocks, if *replica == first.replica { first.seq } else { 0 });
+        self.replicas.range(first.replica..).flat_map(move |(replica, at)| {
+            let seqs = seqs_from(&self.blocks[*at], if *replica == first.replica { first.seq } else { 0 });
             seqs.map(|(seq, number)| (Dot::new(*replica, seq), number))
         })
     }
@@ -185,8 +203,9 @@ impl DotMap {
 
     /// The last dot that is not above `dot`.
     pub(crate) fn at_or_below(&self, dot: Dot) -> Option<(Dot, u32)> {
-        self.replicas.range(..=dot.replica).rev().find_map(|(replica, blocks)| {
-            let most = if *replica == dot.replica { dot.seq } else { u64::MAX };
+        self.replicas.range(..=dot.replica).rev().find_map(|(replica, at)| {
+            let (blocks, most) =
+                (&self.blocks[*at], if *replica == dot.replica { dot.seq } else { u64::MAX });
             let mut blocks = blocks[..=block_of(blocks, most)?].iter().rev();
             let (seq, number) = blocks.find_map(|block| block.seqs_from(0).rfind(|(seq, _)| *seq <= most))?;
             Some((Dot::new(*replica, seq), number))

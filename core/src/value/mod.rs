@@ -205,7 +205,15 @@ impl Value {
     ///
     /// Text counts only in the form in which an integer prints, so `"017"` and `"17.0"` are other keys. Beyond ±2^53 the
     /// integer stands in for the float.
+    #[inline]
     pub fn spellings(&self) -> Option<[Value; 3]> {
+        // Letters have this bit, and digits do not. A parser would mispredict where the digits of a random id end.
+        let start = self.as_str().and_then(|text| text.as_bytes().first_chunk());
+        let has_letter = start.is_some_and(|start| u64::from_le_bytes(*start) & 0x4040_4040_4040_4040 != 0);
+        if has_letter { None } else { self.spell() }
+    }
+
+    fn spell(&self) -> Option<[Value; 3]> {
         let number = self.as_i64().or_else(|| self.as_str()?.parse().ok())?;
         let (int, text) = (Value::Int(number), number.to_string());
         let float = int.as_f64().map_or(Value::Int(number), Value::Float);

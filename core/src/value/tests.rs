@@ -301,3 +301,14 @@ fn accessors_see_their_kind_only() {
     assert_eq!(Value::from(None::<bool>), Value::Null);
     assert_eq!(Value::from(vec![1u8]), Value::from(&[1u8][..]));
 }
+
+#[test]
+fn a_long_number_in_text_has_spellings_and_an_id_has_none() {
+    for number in [12_345_678, -1_234_567, i64::MIN, i64::MAX] {
+        let spellings = Value::from(number.to_string()).spellings();
+        assert!(spellings.is_some() && spellings == Value::Int(number).spellings(), "{number}");
+    }
+    for id in ["1234567a", "12345678a", "+1234567", "01234567"] {
+        assert_eq!(Value::from(id).spellings(), None, "{id}");
+    }
+}
