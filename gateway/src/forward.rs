@@ -92,7 +92,7 @@ async fn ask(hub: &Hub, id: SpaceId, call: &mut Call) -> Result<Attempt, Problem
         ));
     }
     let Some(address) = &hub.http else {
-        return Ok(Attempt::NotSent("it has no HTTP address: see `rejoin fleet set --http`"));
+        return Ok(Attempt::NotSent("it has no HTTP address: see `rejoin fleet change --http`"));
     };
     let (request, patience) = (request(address, id, call).await?, call.within()? * 2 + SILENCE);
     let Ok(Ok(stream)) = timeout(CONNECT, TcpStream::connect(address)).await else {

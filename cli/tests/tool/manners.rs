@@ -1,6 +1,8 @@
 //! Command-line conventions: help, completions, values, standard input and pipes.
 
+use std::collections::BTreeSet;
 use std::io::Read;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -34,6 +36,39 @@ pub(crate) fn commands(words: &[&str]) -> Vec<String> {
         .filter(|name| *name != "help")
         .map(str::to_owned)
         .collect()
+}
+
+/// Collects the words of each `rejoin ...` in backticks.
+fn cited(path: &Path, found: &mut BTreeSet<String>) {
+    if let Ok(folder) = path.read_dir() {
+        return folder.for_each(|entry| cited(&entry.expect("a readable folder").path(), found));
+    }
+    // The benchmarks have columns with such names.
+    let text = std::fs::read_to_string(path).ok().filter(|_| !path.ends_with("benchmarks.md"));
+    let rests = text.iter().flat_map(|text| text.split("`rejoin ").skip(1));
+    found.extend(rests.filter_map(|rest| Some(rest.lines().next()?.split_once('`')?.0.to_owned())));
+}
+
+/// An error of the gateway sent operators to `rejoin fleet set`, which was never a command.
+#[test]
+fn errors_and_pages_cite_only_commands_that_exist() {
+    let (top, mut lines) = (Path::new(env!("CARGO_MANIFEST_DIR")).join(".."), BTreeSet::new());
+    for folder in ["agree/src", "cli/src", "docs", "fleet/src", "gateway/src", "net/src", "src"] {
+        cited(&top.join(folder), &mut lines);
+    }
+    assert!(lines.len() > 100, "{lines:?}");
+    let is_name = |word: &&str| word.starts_with(char::is_lowercase);
+    let names: BTreeSet<Vec<&str>> =
+        lines.iter().map(|line| line.split(' ').take_while(is_name).take(2).collect()).collect();
+    let all = commands(&[]);
+    for name in &names {
+        let has = |commands: &[String], word: &str| commands.iter().any(|command| command == word);
+        assert!(name.first().is_none_or(|first| has(&all, first) || *first == "help"), "{name:?}");
+        if let [first, second] = name[..] {
+            let inner = commands(&[first]);
+            assert!(inner.is_empty() || has(&inner, second), "{name:?}");
+        }
+    }
 }
 
 #[test]
