@@ -156,6 +156,13 @@ impl Fleet {
         self.holders(space).is_ok_and(|holders| holders.iter().any(|hub| hub.peer == self.node.id()))
     }
 
+    /// Returns whether the copy on this hub can answer for its space: its data has arrived, and it still syncs.
+    pub fn has_data(&self, space: &Space) -> bool {
+        // A copy that is being dropped is closed, and has no token.
+        matches!((space.is_joining(), space.is_left(), space.token()), (Ok(false), Ok(false), Ok(_)))
+            && !hub::is_arriving(&self.node, &space.id())
+    }
+
     /// Puts the holders first in a ticket. Pages and devices of release 0.1.0 need that, because they cannot ask for them.
     pub fn name_holders(&self, ticket: Ticket) -> Result<Ticket> {
         if ticket.space() == self.directory.0.id() {

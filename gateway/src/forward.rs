@@ -1,6 +1,6 @@
-//! Routing in a fleet: a hub that does not hold a space passes the request to a holder, once.
+//! Routing in a fleet: a hub that does not hold a space passes the request to a hub that has it, once.
 //!
-//! The holder checks the bearer token again, so it need not trust this hub or the network between them.
+//! That hub checks the bearer token again, so it need not trust this hub or the network between them.
 
 use std::io;
 use std::time::Duration;
@@ -44,20 +44,27 @@ pub(crate) async fn route(
     call: &mut Call,
 ) -> Result<Routed, Problem> {
     let here = node.space_by_id(&id);
-    let is_whole = here.as_ref().is_ok_and(|space| space.is_joining().is_ok_and(|is_joining| !is_joining));
+    let is_whole = here.as_ref().is_ok_and(|space| fleet.has_data(space));
     if call.head.headers.contains_key(FORWARDED) {
         let misdirected = || Problem::new(Kind::Misdirected, "this hub does not have the data of the space");
         return here.ok().filter(|_| is_whole).map(Routed::Here).ok_or_else(misdirected);
     }
-    let mut holders = fleet.holders(&id).map_err(Problem::of_hub)?;
+    let layout = fleet.layout().map_err(Problem::of_hub)?;
+    let mut holders = layout.holders(&id);
     if is_whole && holders.iter().any(|hub| hub.peer == node.id()) {
         return Ok(Routed::Here(here?));
     }
-    holders.retain(|hub| hub.peer != node.id());
+    let is_connected = |hub: &Hub| node.network().is_some_and(|network| network.is_connected(&hub.peer));
     // A hub that is not connected is probably down, and would cost a timeout.
-    holders.sort_by_key(|hub| !node.network().is_some_and(|network| network.is_connected(&hub.peer)));
+    holders.sort_by_key(|hub| !is_connected(hub));
+    // After a change of the fleet, only a former holder may have the data.
+    let others = layout.hubs().filter(|hub| !is_whole && !holders.contains(hub));
     let mut obstacles = Vec::new();
-    for hub in &holders {
+    for hub in holders.iter().chain(others).filter(|hub| hub.peer != node.id()) {
+        if !is_connected(hub) && !holders.contains(hub) {
+            obstacles.push(format!("{}: it is not connected", hub.name));
+            continue;
+        }
         match ask(hub, id, call).await? {
             Attempt::Answered(reply) => return Ok(Routed::Elsewhere(reply)),
             Attempt::Lacks => {}
@@ -69,7 +76,7 @@ pub(crate) async fn route(
         Err(error) if obstacles.is_empty() || !matches!(error, Error::NoSuchSpace(_)) => Err(error.into()),
         _ => {
             let words = format!(
-                "no holder of the space can be asked, and nothing was written ({})",
+                "no hub that may have the space can be asked, and nothing was written ({})",
                 obstacles.join("; ")
             );
             Err(Problem::new(Kind::Unavailable, words))
@@ -79,12 +86,12 @@ pub(crate) async fn route(
 
 enum Attempt {
     Answered(Reply),
-    /// The holder does not have the data, and has done nothing.
+    /// The hub does not have the data, and has done nothing.
     Lacks,
     NotSent(&'static str),
 }
 
-/// Fails if the holder may have done the request. Trying another could then do a write twice.
+/// Fails if the hub may have done the request. Trying another could then do a write twice.
 async fn ask(hub: &Hub, id: SpaceId, call: &mut Call) -> Result<Attempt, Problem> {
     if !call.client.grant.is_shared {
         return Ok(Attempt::NotSent(

@@ -10,7 +10,7 @@ use rejoin::{PeerId, Ticket, VersionVector};
 use tokio::runtime::Handle;
 use tokio::time::{Instant, timeout_at};
 
-use super::shared::{Shared, blocking};
+use super::shared::{Arrival, Shared, blocking};
 use crate::directory::{HUBS, Hub, Record};
 use crate::error::{Error, Result};
 use crate::protocol::{Answer, Compared, Copy, Link, Request};
@@ -65,23 +65,25 @@ fn check_holder(shared: &Shared, space: &SpaceId) -> Result<()> {
     if is_holder { Ok(()) } else { Err(refused("it is no holder by its own directory")) }
 }
 
-async fn hold(shared: &Shared, ticket: &str, caller: &Hub) -> Result<Answer> {
+async fn hold(shared: &Arc<Shared>, ticket: &str, caller: &Hub) -> Result<Answer> {
     let ticket: Ticket = ticket.parse().map_err(rejoin::Error::from)?;
     check_holder(shared, &ticket.space())?;
-    let node = shared.node.clone();
+    let hub = Arc::clone(shared);
     let join = move || {
+        let (node, arrival) = (&hub.node, Arrival::begin(&hub, ticket.space()));
         if node.listed(&ticket.space()).is_some_and(|space| space.is_left) {
             return Err(refused("it has left this space: `rejoin forget` or `rejoin join` it there"));
         }
         // Many spaces have the same name. Counting up to a free one would take ever longer.
         let unique = format!("{}-{:?}", ticket.name().chars().take(48).collect::<String>(), ticket.space());
-        Ok(match Handle::current().block_on(node.join_as(&ticket, ticket.name())) {
+        let space = match Handle::current().block_on(node.join_as(&ticket, ticket.name())) {
             Err(rejoin::Error::NameTaken(_) | rejoin::Error::Name(_)) => Handle::current()
                 .block_on(node.join(&Ticket::new(ticket.space(), &unique, ticket.addresses().to_vec())))?,
             joined => joined?,
-        })
+        };
+        Ok((space, arrival))
     };
-    let space = blocking(join).await?;
+    let (space, arrival) = blocking(join).await?;
     if space.role().is_none() {
         // A device that has no membership records gets them only on a stream that it has opened.
         let (node, link) = (shared.node.clone(), Link::to(&shared.node, caller).await?);
@@ -89,6 +91,11 @@ async fn hold(shared: &Shared, ticket: &str, caller: &Hub) -> Result<Answer> {
             synced = node.sync(&space, &link.address) => drop(synced?),
             role = space.let_in(crate::protocol::PATIENCE) => drop(role?),
         }
+    }
+    if let Some(arrival) = arrival {
+        let (node, link) = (shared.node.clone(), Link::to(&shared.node, caller).await?);
+        // It ends with the connection or the node at the latest. The caller reports a failure, and tries again.
+        tokio::spawn(async move { drop((node.sync(&space, &link.address).await, arrival)) });
     }
     Ok(Answer::Done)
 }
@@ -107,6 +114,8 @@ async fn keep(shared: &Shared, id: SpaceId, version: &VersionVector) -> Result<A
             state.rule.promise(&id, &space.version()?, version)
         };
         if is_promised {
+            // The caller may drop its copy before the sync of `hold` has ended.
+            shared.state().arriving.remove(&id);
             space.settled().await?;
             return Ok(Answer::Done);
         }

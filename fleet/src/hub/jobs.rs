@@ -16,6 +16,10 @@ use crate::rule::{Wait, Wanted};
 /// Returns whether the copy was dropped.
 pub(super) async fn work(shared: Arc<Shared>, job: Job) -> Result<bool> {
     let (node, layout) = (&shared.node, shared.layout());
+    // A part of the data would look like all of it on the next holder.
+    if shared.state().arriving.contains(&job.space) {
+        return Ok(false);
+    }
     let mut holders: Vec<Hub> = job.holders.iter().filter_map(|hub| layout.hub(hub).cloned()).collect();
     let finder = Arc::clone(&shared);
     let Some(root) = blocking(move || finder.root(&job.space)).await else { return Ok(false) };

@@ -23,8 +23,8 @@ use crate::error::{Error, Result};
 use crate::protocol::{self, BATCH, Compared, FLEET, Link, PATIENCE};
 pub(crate) use jobs::{admit_hubs, hand_over};
 use ledger::{Job, Ledger};
-pub(crate) use shared::own_report;
 use shared::{Shared, blocking, draw};
+pub(crate) use shared::{is_arriving, own_report};
 
 /// Spaces that one hub works on at a time.
 const JOBS: usize = 8;

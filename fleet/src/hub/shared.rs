@@ -1,5 +1,6 @@
 //! What the loop of a hub, its jobs and its answers share.
 
+use std::collections::HashSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
@@ -27,6 +28,27 @@ pub(super) struct State {
     pub(super) layout: Arc<Layout>,
     pub(super) epoch: u64,
     pub(super) report: Report,
+    /// See [`Arrival`].
+    pub(super) arriving: HashSet<SpaceId>,
+}
+
+/// Marks a new copy until it equals that of the hub that hands it over.
+///
+/// [`Space::is_joining`] is not enough: it ends when two new holders find their empty copies equal.
+pub(super) struct Arrival(Arc<Shared>, SpaceId);
+
+impl Arrival {
+    /// Returns `None` if the hub has a copy, or is getting one.
+    pub(super) fn begin(shared: &Arc<Shared>, space: SpaceId) -> Option<Self> {
+        let is_new = shared.node.listed(&space).is_none() && shared.state().arriving.insert(space);
+        is_new.then(|| Self(Arc::clone(shared), space))
+    }
+}
+
+impl Drop for Arrival {
+    fn drop(&mut self) {
+        self.0.state().arriving.remove(&self.1);
+    }
 }
 
 impl Shared {
@@ -37,9 +59,8 @@ impl Shared {
         if running.iter().any(|(peer, _)| *peer == node.id()) {
             return None;
         }
-        let rule = Rule::default();
-        let state =
-            Mutex::new(State { rule, layout: Arc::new(layout), epoch: draw(), report: Report::default() });
+        let (rule, report, arriving) = Default::default();
+        let state = Mutex::new(State { rule, layout: Arc::new(layout), epoch: draw(), report, arriving });
         let shared =
             Arc::new(Self { node: node.clone(), directory: directory.clone(), start: Instant::now(), state });
         running.push((node.id(), Arc::downgrade(&shared)));
@@ -69,12 +90,19 @@ impl Shared {
     }
 }
 
+fn running_on(node: &Node) -> Option<Arc<Shared>> {
+    let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
+    running.iter().filter(|(peer, _)| *peer == node.id()).find_map(|(_, hub)| hub.upgrade())
+}
+
 /// The last report of the hub that runs on this node.
 pub(crate) fn own_report(node: &Node) -> Option<Report> {
-    let running = RUNNING.lock().unwrap_or_else(PoisonError::into_inner);
-    let hub = running.iter().filter(|(peer, _)| *peer == node.id()).find_map(|(_, hub)| hub.upgrade());
-    drop(running);
-    Some(hub?.state().report.clone())
+    Some(running_on(node)?.state().report.clone())
+}
+
+/// Whether another hub is handing this node its first copy of a space.
+pub(crate) fn is_arriving(node: &Node, space: &SpaceId) -> bool {
+    running_on(node).is_some_and(|hub| hub.state().arriving.contains(space))
 }
 
 pub(super) fn draw() -> u64 {

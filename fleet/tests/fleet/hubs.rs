@@ -231,3 +231,13 @@ fn a_fence_turns_a_device_away_until_it_is_dropped() {
     drop(fence);
     assert!(sync().is_ok());
 }
+
+#[test]
+fn a_copy_has_the_data_from_its_arrival_until_it_is_left() {
+    let hubs = Hubs::new(2, &[4, 4], quick());
+    let (id, hub) = (hubs[0].create("board"), &hubs[1]);
+    let has_data = || hub.node().space_by_id(&id).is_ok_and(|space| hub.fleet().has_data(&space));
+    wait_for("the data", || has_data() && hub.rows(&id).len() == 1);
+    hub.wait(async { hub.node().leave(&hub.node().space_by_id(&id)?).await }).expect("it is left");
+    assert!(hub.has(&id) && !has_data());
+}

@@ -73,3 +73,27 @@ fn any_hub_serves_a_space_while_one_of_its_holders_runs() {
     hubs.pop().expect("a holder").serving.process.kill();
     client.send("PUT maps/m/b", "1").problem(503, "unavailable", "does not accept connections");
 }
+
+/// While a space moved to other holders, requests got 404 `no-such-space`, which clients take as final.
+#[test]
+fn a_space_that_no_holder_has_yet_is_served_by_the_hub_that_has_it() {
+    let (mut hubs, admin, _) = fleet();
+    hubs[0].home.ask("fleet change --name former");
+    hubs[0].home.ask("fleet drain former");
+    // This hub may not admit the holders, so it keeps the only copy of the fleet.
+    let owner = Home::empty();
+    let _serving = owner.serve(&[]);
+    let id = owner.ask("new vault --closed")["id"].as_str().expect("an id").to_owned();
+    owner.ask("map put vault/m a 1");
+    let ticket = owner.line("ticket vault --role write").fine();
+    hubs[0].home.ask(&format!("join {} --wait --within 60", ticket.trim()));
+
+    let (holder, key) = (hubs[1].client.with(&admin.token), format!("/v1/spaces/{id}/maps/m/a"));
+    wait_for("the drain on a holder", || hubs[1].home.line("fleet status").out.contains("draining"));
+    assert_eq!(holder.get(&key).ok()["value"], 1);
+    holder.send(&format!("PUT {key}"), "2").ok();
+    assert_eq!(admin.get(&key).ok()["value"], 2);
+
+    hubs.swap_remove(0).serving.process.kill();
+    holder.get(&key).problem(503, "unavailable", "former");
+}
