@@ -132,6 +132,10 @@ impl From<Error> for Problem {
                     "the disk of the hub is full, and nothing was written: retry later",
                 );
             }
+            _ if error.is_node_closed() => {
+                let words = "the hub is stopping, or the space is moving to another hub: retry";
+                return Self::new(Kind::Unavailable, words);
+            }
             Error::NoVoters => {
                 let words =
                     "this space has no voters, and nothing was written: confirm with a number of devices";
@@ -147,5 +151,22 @@ impl From<Error> for Problem {
             _ => return Self::of_hub(error),
         };
         Self::new(kind, error)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: a hub that dropped its copy told clients that it had failed.
+    #[tokio::test]
+    async fn a_closed_space_is_no_failure_of_the_hub() -> rejoin::Result<()> {
+        let node = rejoin::Node::memory_builder().offline(true).open().await?;
+        let likes = node.create("board").await?.counter("likes");
+        node.close().await?;
+        let Problem { kind, body, .. } = likes.get().expect_err("it is closed").into();
+        assert_eq!(kind, Kind::Unavailable);
+        assert!(body["detail"].to_string().contains("moving to another hub"), "{body}");
+        Ok(())
     }
 }
