@@ -6,9 +6,9 @@ use rejoin_core::store::StoreError;
 use rejoin_net::host::{Instant, timeout};
 #[cfg(not(target_family = "wasm"))]
 use rejoin_net::network::address::{peer_of, relay_of};
-use rejoin_net::replica::{News, Replica};
+use rejoin_net::replica::News;
 
-use crate::place::{Facts, fact};
+use crate::place::fact;
 use crate::{Error, Result, Space};
 
 /// The longest time between two checks. A large sync makes progress without news.
@@ -19,10 +19,11 @@ const REFUSED_AFTER: Duration = Duration::from_secs(1);
 impl Space {
     /// Whether this device has joined the space and is still waiting for its data. Reads may miss rows until then.
     pub fn is_joining(&self) -> Result<bool> {
-        Ok(self.0.facts.get(fact::JOINING)?.is_some() && !self.replica().has_caught_up())
+        Ok(self.replica().is_joining())
     }
 
     /// Waits until a joined space holds what one other device had when they met. Returns at once for any other space.
+    /// A device that is still joining does not count.
     ///
     /// ```no_run
     /// # async fn run(node: rejoin::Node, ticket: rejoin::Ticket) -> rejoin::Result<()> {
@@ -74,6 +75,7 @@ impl Space {
         let parted = online.into_iter().find_map(|peer| peer.parted);
         let failed = failed.find_map(|kept| Some(format!("{}: {}", kept.address, kept.error.as_ref()?)));
         Ok(parted.or(failed).unwrap_or_else(|| match addresses.is_empty() {
+            _ if self.replica().has_joining_peer() => "the connected devices are waiting for it too".into(),
             true => {
                 "the ticket names no address: get a new one while the other device runs `rejoin serve`".into()
             }
@@ -83,16 +85,7 @@ impl Space {
 
     /// Stores that the data has arrived, if it has.
     pub(crate) fn keep_joined(&self) -> Result<(), StoreError> {
-        end_if(&self.0.facts, self.replica().has_caught_up())
+        let is_due = !self.replica().is_joining() && self.0.facts.get(fact::JOINING)?.is_some();
+        if is_due { self.0.facts.remove(fact::JOINING) } else { Ok(()) }
     }
-}
-
-/// After a crash the mark may remain although the data has arrived. Changes of another device show that.
-pub(crate) fn repair(replica: &Replica, facts: &Facts) -> Result<(), StoreError> {
-    let is_foreign = |id| matches!(replica.device_of(&id), Ok(Some((_, false))));
-    end_if(facts, replica.version_vector()?.iter().any(|(id, _)| is_foreign(id)))
-}
-
-fn end_if(facts: &Facts, has_arrived: bool) -> Result<(), StoreError> {
-    if has_arrived && facts.get(fact::JOINING)?.is_some() { facts.remove(fact::JOINING) } else { Ok(()) }
 }

@@ -26,6 +26,8 @@ impl Default for Patience {
 /// The first byte of the frames of `replica/driver/mesh.rs`, and the shortest of them: an empty list of neighbours.
 pub(crate) const MESH: u8 = 0xfe;
 pub(crate) const FIRST_MESH_FRAME: [u8; 3] = [MESH, 0, 0];
+/// The sender waits for its first data. The opener of a stream sends this before its greeting.
+pub(crate) const JOINING: [u8; 2] = [MESH, 4];
 
 /// A gateway sends this and an [edition](crate::features) to its node, before the first frame of an older peer.
 pub(crate) const OLDER: [u8; 2] = [0xfd, 2];

@@ -427,10 +427,10 @@ impl Node {
             dormant: self.is_dormant(),
             seed: random().map_err(rejoin_net::keys::KeyError::from)?,
         };
-        let replica = Replica::open(options)
-            .map_err(|error| Error::Open { path: self.file(&id).unwrap_or_default(), error })?;
+        let open = if facts.get(fact::JOINING)?.is_some() { Replica::join } else { Replica::open };
+        let replica =
+            open(options).map_err(|error| Error::Open { path: self.file(&id).unwrap_or_default(), error })?;
         keep_removal(&replica, &facts)?;
-        crate::joining::repair(&replica, &facts)?;
         if !derived_is_sound {
             replica.give_up_derived()?;
         }

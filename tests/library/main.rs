@@ -18,6 +18,7 @@ mod folds;
 mod gateway;
 mod handles;
 mod held;
+mod joining;
 mod kinds;
 mod leaving;
 mod names;

@@ -90,9 +90,9 @@ impl<S: Store> Engine<S> {
         self.sessions.get(&session).is_some_and(|session| session.peer.keeps_data())
     }
 
-    /// Whether some peer's data is durable here, as far as that peer had it when its session began.
-    pub fn has_caught_up(&self) -> bool {
-        self.sessions.values().any(|session| session.has_caught_up(&self.space.durable.heads))
+    /// Whether the data that the peer had when its session began is durable here. It is `false` if the peer had none.
+    pub fn has_caught_up(&self, session: SessionId) -> bool {
+        self.sessions.get(&session).is_some_and(|session| session.has_caught_up(&self.space.durable.heads))
     }
 
     /// Whether a dot is durable here: under its old name or the one that it has now, or in a [side record](Self::side_record).

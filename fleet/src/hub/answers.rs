@@ -117,6 +117,8 @@ async fn keep(shared: &Shared, id: SpaceId, version: &VersionVector) -> Result<A
             // The caller may drop its copy before the sync of `hold` has ended.
             shared.state().arriving.remove(&id);
             space.settled().await?;
+            // This also stores that the space is joined. After a crash, an empty copy would otherwise wait for the caller.
+            blocking(move || space.remember_others()).await?;
             return Ok(Answer::Done);
         }
         if timeout_at(until, news.recv()).await.is_err() {

@@ -34,7 +34,7 @@ pub(super) struct State {
 
 /// Marks a new copy until it equals that of the hub that hands it over.
 ///
-/// [`Space::is_joining`] is not enough: it ends when two new holders find their empty copies equal.
+/// [`Space::is_joining`] is not enough: it ends with the data of any device, which may be old.
 pub(super) struct Arrival(Arc<Shared>, SpaceId);
 
 impl Arrival {

@@ -45,7 +45,7 @@ impl Routes {
     }
 }
 
-/// Reads the first frame of a stream, and the hint and the edition before it, if any.
+/// Reads the first frame of a stream, and the frames that may come before it.
 async fn read_greeting(stream: &mut Stream, patience: Patience) -> Option<(Option<Hint>, Vec<u8>)> {
     let mut found = None;
     loop {
@@ -53,6 +53,7 @@ async fn read_greeting(stream: &mut Stream, patience: Patience) -> Option<(Optio
         match hint::in_frame(&frame) {
             hint @ Some(_) if found.is_none() => found = hint,
             _ if wire::take_edition(&frame, &mut stream.edition) => {}
+            _ if frame == wire::JOINING => stream.is_opener_joining = true,
             _ => return Some((found, frame)),
         }
     }

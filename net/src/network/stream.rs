@@ -17,6 +17,8 @@ pub(crate) struct Stream {
     bytes: Box<dyn Bytes>,
     /// The peer understands the frames of `replica/driver/mesh.rs`.
     pub(crate) has_mesh: bool,
+    /// The peer has opened the stream, and has sent [`JOINING`](crate::wire::JOINING).
+    pub(crate) is_opener_joining: bool,
     /// The lower [edition](crate::features) of its two ends.
     pub(crate) edition: u8,
     /// Dropped with the stream.
@@ -32,6 +34,7 @@ impl Stream {
         Self {
             bytes: Box::new(bytes),
             has_mesh: false,
+            is_opener_joining: false,
             edition: EDITION,
             #[cfg(feature = "libp2p")]
             count: None,

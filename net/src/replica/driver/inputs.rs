@@ -54,7 +54,11 @@ pub(super) fn on_opened(out: &mut Outputs, peer: PeerId, stream: Result<Stream, 
 }
 
 fn begin(out: &mut Outputs, peer: PeerId, role: Role, stream: Stream, callers: Callers) -> SessionId {
+    #[cfg(not(target_family = "wasm"))]
+    let (has_mesh, is_peer_waiting) = (stream.has_mesh, stream.is_opener_joining);
     let session = out.streams.add(peer, role, stream, callers);
+    #[cfg(not(target_family = "wasm"))]
+    super::joining::on_open(&mut out.streams, session, has_mesh, is_peer_waiting);
     if out.shared.space.is_closed() {
         handshake::begin(out, session);
     } else {
@@ -82,6 +86,8 @@ pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: Sess
     let Some(meter) = stats(out).map(|stats| Meter::begin(&frame, &stats)) else { return };
     let mut is_for_engine = false;
     if let [MESH, message @ ..] = &frame[..] {
+        #[cfg(not(target_family = "wasm"))]
+        super::joining::take(&out.streams, session, &frame);
         out.gossip.on_mesh(&mut out.streams, session, message);
     } else if let Some(frame) = handshake::receive(out, session, frame)
         && features::admit(&mut out.streams, session, &frame)

@@ -38,7 +38,7 @@ fn tag(peer: &PeerId) -> Tag {
     peer.to_bytes().last_chunk().copied().unwrap_or_default()
 }
 
-/// Follows the byte [`MESH`]. Messages of an unknown kind are ignored.
+/// Follows the byte [`MESH`]. Messages of an unknown kind are ignored. `joining.rs` has the kinds 4 and 5.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Message {
     /// The peers to which the sender sends its gossip, sorted.

@@ -4,7 +4,7 @@
 //! timer. The engine's mutex is never held across a wait. Each file uses only those after it:
 //!
 //! ```text
-//! mod -> inputs -> handshake -> outputs -> commits, gossip, features -> streams -> link, mesh, syncs, contacts -> outbox, inbox
+//! mod -> inputs -> handshake -> outputs -> commits, gossip, features, joining -> streams -> link, mesh, syncs, contacts -> outbox, inbox
 //!                                  commits -> on_copy -> merging
 //! ```
 //!
@@ -17,6 +17,8 @@ mod gossip;
 mod handshake;
 mod inbox;
 mod inputs;
+#[cfg(not(target_family = "wasm"))]
+mod joining;
 mod link;
 mod merging;
 mod mesh;

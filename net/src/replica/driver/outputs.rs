@@ -57,6 +57,8 @@ impl Outputs {
                 self.streams.end(session);
             }
         }
+        #[cfg(not(target_family = "wasm"))]
+        super::joining::follow(&mut self.streams);
         for (session, frame) in self.streams.mesh.take_due(Instant::now()) {
             self.streams.send(session, frame);
         }

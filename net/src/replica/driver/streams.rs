@@ -33,6 +33,9 @@ pub(super) struct Streams {
     pub(super) contacts: Contacts,
     pub(super) syncs: Syncs,
     pub(super) costs: Costs,
+    /// The streams whose peers were told that this device waits for its first data, and nothing since.
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) owed_joined: Vec<SessionId>,
     /// How many streams there have been.
     opened: u64,
     /// Tasks that must end before the replica is closed.
@@ -58,6 +61,8 @@ impl Streams {
             contacts,
             syncs,
             costs,
+            #[cfg(not(target_family = "wasm"))]
+            owed_joined: Vec::new(),
             opened: 0,
             tasks,
         }
@@ -140,6 +145,7 @@ impl Streams {
         let mut state = self.shared.state();
         if !state.inner.contains(&session) {
             state.peers.on_in_sync(link.peer, root);
+            state.joining.on_in_sync(session);
         }
         state.read_receipts(session, link.peer);
         state.settle_receipts();

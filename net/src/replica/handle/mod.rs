@@ -34,6 +34,7 @@ use super::costs::{Allowance, AskDisk};
 use super::driver::{Driver, Inbox};
 use super::journal;
 use super::state::features::Features;
+use super::state::joining::Joining;
 use super::state::membership::{Closed, Membership};
 use super::state::waiting::{Lost, Wanted, closed};
 use super::state::written::{Durable, Written, outcome};
@@ -93,6 +94,15 @@ pub struct Replica {
 impl Replica {
     /// Opens a space and starts its loop on the runtime of the caller.
     pub fn open(options: Options) -> Result<Self, OpenError> {
+        Self::start(options, false)
+    }
+
+    /// Like [`Self::open`], for a space whose data has to come from another device. See [`Self::is_joining`].
+    pub fn join(options: Options) -> Result<Self, OpenError> {
+        Self::start(options, true)
+    }
+
+    fn start(options: Options, is_joining: bool) -> Result<Self, OpenError> {
         let Options { config, peer, identity, storage, committer, network, elsewhere, .. } = options;
         let Options { membership, disk, allowance, dormant, seed, .. } = options;
         let mut engine = Engine::open(config, identity, storage, seed)?;
@@ -102,7 +112,9 @@ impl Replica {
         let elsewhere = elsewhere.unwrap_or_else(|| engine.version_vector());
         let closed = membership.filter(|_| config.space.is_closed()).map(Closed::new);
         let edition = network.as_ref().map_or(EDITION, |network| network.faults.edition());
-        let state = State::new(engine, closed, elsewhere, Features::new(edition, config.lease.is_some()));
+        let joining = Joining::new(is_joining, &engine);
+        let features = Features::new(edition, config.lease.is_some());
+        let state = State::new(engine, closed, elsewhere, features, joining);
         let shared = Arc::new(Shared::new(config.space, state, disk, dormant));
         shared.state().apply_members(shared.clock.now());
         // The status may be read before the loop has run. A page reads the features when it meets a peer.

@@ -234,10 +234,15 @@ impl Replica {
         self.shared.state().rows_on(|_| true)
     }
 
-    /// Whether the data of some peer has arrived since the space was opened.
-    pub fn has_caught_up(&self) -> bool {
+    /// Whether it was opened with [`Self::join`], and no peer's data has arrived yet.
+    pub fn is_joining(&self) -> bool {
+        self.shared.state().is_joining()
+    }
+
+    /// Whether a connected peer waits for its first data too. Only a replica that is joining knows that.
+    pub fn has_joining_peer(&self) -> bool {
         let state = self.shared.state();
-        state.peers.has_proofs() || state.engine.as_ref().is_some_and(Engine::has_caught_up)
+        state.sessions.keys().any(|session| state.joining.is_peer_waiting(*session))
     }
 
     /// Whether a commit is on its way to the disk. That of a large sync can take minutes.

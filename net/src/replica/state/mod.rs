@@ -1,6 +1,7 @@
 //! The state that a replica's loop and handles share. Its one mutex is never held across an await.
 
 pub(super) mod features;
+pub(super) mod joining;
 pub(super) mod membership;
 pub(super) mod peers;
 pub(super) mod sightings;
@@ -30,6 +31,7 @@ use crate::PeerId;
 use crate::clock::Clock;
 use crate::features::Outdated;
 use features::Features;
+use joining::Joining;
 use membership::{Closed, Membership};
 use sightings::Sightings;
 use waiting::{Asked, Waiting, closed};
@@ -88,6 +90,7 @@ pub(crate) struct State {
     /// The tracing spans of changes that are not in a commit yet.
     pub(crate) writers: Writers,
     pub(crate) peers: peers::Peers,
+    pub(crate) joining: Joining,
     /// Open streams.
     pub(crate) sessions: LiteMap<SessionId, PeerId>,
     /// The streams whose peers have asked for this space, or have answered. They keep a space awake.
@@ -119,6 +122,7 @@ impl State {
         closed: Option<Closed>,
         elsewhere: VersionVector,
         features: Features,
+        joining: Joining,
     ) -> Self {
         Self {
             engine: Some(engine),
@@ -132,6 +136,7 @@ impl State {
             waiting: Waiting::new(elsewhere),
             writers: Writers::default(),
             peers: peers::Peers::default(),
+            joining,
             sessions: LiteMap::new(),
             users: LiteMap::new(),
             #[cfg(not(target_family = "wasm"))]
@@ -158,6 +163,10 @@ impl State {
         if closed.role().is_some() {
             closed.refused = None;
         }
+    }
+
+    pub(crate) fn is_joining(&mut self) -> bool {
+        self.joining.update(self.engine.as_ref(), self.sessions.keys().copied())
     }
 
     pub(crate) fn device_at(&self, peer: &PeerId) -> Option<DeviceKey> {

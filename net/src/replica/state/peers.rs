@@ -100,11 +100,6 @@ impl Peers {
         self.connected.keys().any(|peer| self.proofs.contains_key(peer))
     }
 
-    /// Whether any peer has been in sync.
-    pub(crate) fn has_proofs(&self) -> bool {
-        !self.proofs.is_empty()
-    }
-
     /// A stream has ended.
     pub(crate) fn on_parted(&mut self, peer: PeerId, why: &str) {
         if self.addresses.contains_key(&peer) {

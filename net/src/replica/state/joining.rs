@@ -1,0 +1,58 @@
+//! Whether a replica still waits for its first data. A peer that waits too cannot end the wait.
+
+use litemap::LiteMap;
+use rejoin_core::clock::Token;
+use rejoin_core::engine::{Engine, SessionId};
+
+use crate::replica::storage::Storage;
+
+/// What a peer has reported that was waiting when its stream began.
+#[cfg_attr(target_family = "wasm", expect(dead_code, reason = "a page reads no reports"))]
+pub(crate) enum Report {
+    Waiting,
+    /// Its data has arrived since. The token covers that data, unless it was too long to send.
+    Arrived(Option<Token>),
+}
+
+pub(crate) struct Joining {
+    is_waiting: bool,
+    pub(crate) reports: LiteMap<SessionId, Report>,
+}
+
+impl Joining {
+    /// A store with changes of another device does not wait. A crash may have lost the record of their arrival.
+    pub(crate) fn new(is_joining: bool, engine: &Engine<Storage>) -> Self {
+        let is_foreign = |id| engine.device_of(&id).is_some_and(|device| device != engine.device());
+        let is_waiting = is_joining && !engine.version_vector().iter().any(|(id, _)| is_foreign(id));
+        Self { is_waiting, reports: LiteMap::new() }
+    }
+
+    /// Ends the wait if the data of one of the sessions has arrived. Returns whether it goes on.
+    pub(crate) fn update(
+        &mut self,
+        engine: Option<&Engine<Storage>>,
+        mut sessions: impl Iterator<Item = SessionId>,
+    ) -> bool {
+        if let Some(engine) = engine.filter(|_| self.is_waiting) {
+            self.is_waiting = !sessions.any(|session| match self.report(session) {
+                None => engine.has_caught_up(session),
+                Some(Report::Arrived(Some(token))) => engine.has_seen(token),
+                Some(_) => false,
+            });
+        }
+        self.is_waiting
+    }
+
+    /// The peer of a session has the same root. That also ends the wait for an empty space.
+    pub(crate) fn on_in_sync(&mut self, session: SessionId) {
+        self.is_waiting &= self.is_peer_waiting(session);
+    }
+
+    pub(crate) fn is_peer_waiting(&self, session: SessionId) -> bool {
+        matches!(self.report(session), Some(Report::Waiting))
+    }
+
+    fn report(&self, session: SessionId) -> Option<&Report> {
+        if cfg!(target_family = "wasm") { None } else { self.reports.get(&session) }
+    }
+}
