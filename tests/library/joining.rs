@@ -20,7 +20,7 @@ async fn meet(node: &Node, space: &Space, other: &Node) -> rejoin::Result<()> {
     node.sync(space, &other.addresses()[0]).await.map(drop)
 }
 
-/// Regression: two phones that scanned one ticket found their empty copies equal, and `joined` returned without data.
+/// Regression: two devices with the same ticket found their empty copies equal, and `joined` returned without data.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_that_is_still_joining_does_not_end_the_wait() -> rejoin::Result<()> {
     for (likes, early_likes) in [(0, 0), (3, 0), (3, 1)] {
@@ -36,7 +36,7 @@ async fn a_device_that_is_still_joining_does_not_end_the_wait() -> rejoin::Resul
         for space in [&first, &second] {
             refused(space.joined(Duration::from_millis(50)).await, "are waiting for it too");
         }
-        // The second device never meets the first holder, and its stream stays open.
+        // The second device never meets the creator, and its stream stays open.
         meet(&bo, &first, &ada).await?;
         assert!(!first.is_joining()?);
         second.joined(PATIENCE).await?;

@@ -6,7 +6,7 @@ use rejoin_core::engine::{Engine, SessionId};
 
 use crate::replica::storage::Storage;
 
-/// What a peer has reported that was waiting when its stream began.
+/// The last report of a peer that was waiting when its stream began.
 #[cfg_attr(target_family = "wasm", expect(dead_code, reason = "a page reads no reports"))]
 pub(crate) enum Report {
     Waiting,
