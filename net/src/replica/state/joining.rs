@@ -56,3 +56,25 @@ impl Joining {
         if cfg!(target_family = "wasm") { None } else { self.reports.get(&session) }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use rejoin_core::engine::Config;
+    use rejoin_core::identity::Ed25519;
+    use rejoin_core::{Dot, ReplicaId, SpaceId};
+
+    use super::*;
+
+    /// A peer can report its data before it has sent all of it.
+    #[test]
+    fn a_report_ends_the_wait_only_if_its_token_is_seen() {
+        let (identity, store) = (Box::new(Ed25519::from_seed([1; 32])), Storage::Memory(Box::default()));
+        let engine = Engine::open(Config::new(SpaceId([7; 32])), identity, store, [2; 32]).expect("it opens");
+        let unseen = Token::of_write(Dot::new(ReplicaId::from_u128(1), 1));
+        for (token, goes_on) in [(Some(unseen), true), (None, true), (Some(engine.token()), false)] {
+            let mut joining = Joining::new(true, &engine);
+            joining.reports.insert(SessionId(1), Report::Arrived(token));
+            assert_eq!(joining.update(Some(&engine), [SessionId(1)].into_iter()), goes_on);
+        }
+    }
+}
