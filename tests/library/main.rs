@@ -1,5 +1,6 @@
 //! The library as an app uses it: two nodes on loopback, with stores on disk.
 
+mod backup;
 mod beside;
 mod bounded;
 mod carried;

@@ -1,6 +1,7 @@
 //! Nodes on the loopback interface: meshes that gossip, streams that die, peers that lie, and many rows.
 
 mod addresses;
+mod bad_links;
 mod calls;
 mod carried;
 mod costs;
