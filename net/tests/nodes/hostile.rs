@@ -208,7 +208,7 @@ impl Drop for Attacker {
 }
 
 /// Waits until the victim has closed a stream, and discards its data.
-async fn is_cut_off(stream: &mut Stream) -> bool {
+pub(crate) async fn is_cut_off(stream: &mut Stream) -> bool {
     let mut bytes = vec![0; 64 * 1024];
     let end = async {
         while let Ok(count) = stream.read(&mut bytes).await {
@@ -224,7 +224,7 @@ pub(crate) fn random(length: usize) -> Vec<u8> {
     std::iter::repeat_with(|| keys::random::<32>().expect("random bytes")).flatten().take(length).collect()
 }
 
-fn frame(bytes: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(bytes: &[u8]) -> Vec<u8> {
     let (mut framed, mut length) = (Vec::new(), bytes.len());
     while length >= 0x80 {
         framed.push(length.to_le_bytes()[0] | 0x80);

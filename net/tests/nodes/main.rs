@@ -10,6 +10,7 @@ mod full_size;
 mod hostile;
 mod hubs;
 mod invited;
+mod joining;
 mod mesh;
 mod passing;
 mod priority;

@@ -39,6 +39,7 @@ pub(crate) struct Setup {
     pub(crate) keep: Keep,
     pub(crate) disk: Option<AskDisk>,
     pub(crate) allowance: Allowance,
+    pub(crate) is_joining: bool,
 }
 
 impl Setup {
@@ -58,6 +59,7 @@ impl Setup {
             keep: Arc::new(|_| Ok(())),
             disk: None,
             allowance: Allowance::default(),
+            is_joining: false,
         }
     }
 
@@ -88,7 +90,8 @@ impl Setup {
             name: String::new(),
             keep: self.keep,
         });
-        let replica = Replica::open(Options {
+        let open = if self.is_joining { Replica::join } else { Replica::open };
+        let replica = open(Options {
             config: self.config,
             peer: keys.peer(),
             identity: Box::new(keys.device()),
