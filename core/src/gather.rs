@@ -3,6 +3,8 @@
 //! `collect` into a `BTreeMap` or a `BTreeSet` sorts first, and each entry type instantiates its own sort. Each costs 3 kB of code, and a
 //! browser page would load twenty of them.
 
+use alloc::vec::Vec;
+
 /// Like `collect`, but inserts the items one by one.
 pub(crate) fn gather<C: Default + Extend<T>, T>(items: impl IntoIterator<Item = T>) -> C {
     let mut all = C::default();
@@ -14,5 +16,6 @@ pub(crate) fn gather<C: Default + Extend<T>, T>(items: impl IntoIterator<Item = 
 pub(crate) fn gather_sorted<C: Default + Extend<T> + FromIterator<T>, T>(
     items: impl Iterator<Item = T>,
 ) -> C {
-    if cfg!(target_family = "wasm") { gather(items) } else { items.collect() }
+    // All iterators become a vector first, so that they share one copy of the sort.
+    if cfg!(target_family = "wasm") { gather(items) } else { C::from_iter(items.collect::<Vec<T>>()) }
 }

@@ -8,7 +8,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`id`], [`limits`], [`error`], [`planted`], [`resilience`], `gather` | ids, bounds, injected faults; failure detector, backoff, circuit breaker |
+//! | [`id`], [`limits`], [`error`], [`planted`], [`resilience`], `gather`, `sort` | ids, bounds, injected faults; failure detector, backoff, circuit breaker |
 //! | [`codec`] | bounded, canonical bytes |
 //! | [`identity`] | device keys and signatures |
 //! | [`clock`] | version vectors, the frontier, Lamport and hybrid logical clocks |
@@ -53,6 +53,7 @@ mod replica;
 pub mod resilience;
 pub mod row;
 mod snapshot;
+mod sort;
 mod state;
 pub mod store;
 mod sync;

@@ -42,6 +42,7 @@ use super::counter::{Totals, payload, replica_of, total_row};
 use super::view::view;
 use super::{Keys, Standalone, view as rows_of};
 use crate::codec;
+use crate::gather::gather;
 use crate::id::ReplicaId;
 use crate::row::{DataError, Entry, Object, ReadRows, RowKey, WriteRows};
 
@@ -108,7 +109,7 @@ impl BoundedCounterView {
 
     /// The rights of every replica that ever had any. They add up to the value.
     pub fn rights<R: ReadRows>(&self, rows: &R) -> Result<BTreeMap<ReplicaId, i64>, R::Error> {
-        Ok(self.accounts(rows)?.into_iter().map(|(replica, rights)| (replica, nearest(rights))).collect())
+        Ok(gather(self.accounts(rows)?.into_iter().map(|(replica, rights)| (replica, nearest(rights)))))
     }
 
     /// The counter that a row belongs to.

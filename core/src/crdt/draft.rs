@@ -5,6 +5,7 @@ use core::cmp::Ordering;
 use core::ops::Bound;
 
 use crate::clock::Timestamp;
+use crate::gather::gather_sorted;
 use crate::id::{Dot, ReplicaId};
 use crate::row::{
     DataError, Entry, Object, Payload, ReadRows, RowKey, VisitRows, WriteRows, Writes, scan_under,
@@ -32,7 +33,7 @@ impl<'a, R> Draft<'a, R> {
     /// The buffered writes; see [`crate::row::Rows::commit`].
     pub fn into_writes(self) -> Writes {
         let payloads = self.rows.into_iter().map(|(key, entry)| (key, entry.map(|entry| entry.payload)));
-        Writes { rows: payloads.collect(), names: self.names }
+        Writes { rows: gather_sorted(payloads), names: self.names }
     }
 }
 

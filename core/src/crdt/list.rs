@@ -38,6 +38,7 @@ use crate::codec::number;
 use crate::error::CodecError;
 use crate::id::{Dot, domain, hash, parse_hex, write_hex};
 use crate::row::{DataError, Entry, Payload, ReadRows, RowKey, WriteRows};
+use crate::sort;
 use crate::value::Value;
 
 view!(
@@ -168,7 +169,7 @@ impl ListView {
             ControlFlow::Continue(())
         })?;
         // The sort is stable, so ids order the items that share a position.
-        whole.items.sort_by(|one, other| one.spot.cmp(&other.spot));
+        sort::by(&mut whole.items, |one, other| one.spot.cmp(&other.spot));
         Ok(whole)
     }
 

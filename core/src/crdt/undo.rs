@@ -41,6 +41,7 @@ use super::{BoundedCounterView, OnceKey, once};
 use crate::codec;
 use crate::id::ReplicaId;
 use crate::row::{Act, Carry, Did, Entry, Kind, Named, Payload, RowKey, Undone, WriteRows, expiry};
+use crate::sort;
 use crate::value::Value;
 
 /// The outcome of undoing one row.
@@ -63,7 +64,7 @@ pub(crate) fn take_back<W: WriteRows>(rows: &mut W, act: &Act) -> Result<Undone,
         super::table::take_back(rows, records, &mut undone)?;
     }
     super::text::take_back(rows, act.rows.iter().filter(|did| did.is_letters()).collect(), &mut undone)?;
-    sorted.sort_by_key(|did| total_of(did).map(|(replica, _)| replica != author));
+    sort::by_key(&mut sorted, |did| total_of(did).map(|(replica, _)| replica != author));
     for did in sorted {
         let fate = match total_of(did) {
             Some((replica, _)) => turn_total(rows, did, replica)?,

@@ -2,7 +2,6 @@
 
 use alloc::string::String;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 use core::ops::ControlFlow;
 use core::time::Duration;
 
@@ -223,7 +222,5 @@ pub(super) fn newest(entries: &[Entry]) -> Option<&Entry> {
 
 /// The values of the live entries of a row, the winner first. Entries that do not decode are skipped.
 pub(super) fn newest_first(entries: &[Entry]) -> impl Iterator<Item = Value> {
-    let mut sorted: Vec<&Entry> = entries.iter().collect();
-    sorted.sort_unstable_by_key(|entry| Reverse(entry.rank()));
-    sorted.into_iter().filter_map(|entry| Value::decode(entry.payload.value()).ok())
+    Entry::newest_first(entries).into_iter().filter_map(|entry| Value::decode(entry.payload.value()).ok())
 }

@@ -11,9 +11,11 @@ use core::ops::ControlFlow;
 
 use crate::clock::Timestamp;
 use crate::derived::feed::{Origin, Record};
+use crate::gather::gather;
 use crate::id::{Dot, ReplicaId};
 use crate::replica::Space;
 use crate::row::{Delta, Entry, Object, RowKey};
+use crate::sort;
 use crate::state::log;
 use crate::store::{Store, StoreError};
 
@@ -106,7 +108,7 @@ impl Reading {
         let killed: Vec<Dot> =
             delta.killed_ranges().flat_map(|range| self.open.range(range)).map(|(dot, _)| *dot).collect();
         let written: BTreeMap<&RowKey, Dot> =
-            delta.put_rows().filter(|(_, key)| elements.has(key)).map(|(dot, key)| (key, dot)).collect();
+            gather(delta.put_rows().filter(|(_, key)| elements.has(key)).map(|(dot, key)| (key, dot)));
         for dot in killed {
             let Some((key, entry)) = self.open.remove(&dot) else { continue };
             let by = Some(End {
@@ -177,8 +179,7 @@ impl<S: Store> Space<S> {
             }
             let mut gone: Vec<Gone> = gone.remove(key).unwrap_or_default().into_values().collect();
             gone.retain(|gone| entries.iter().all(|entry| entry.dot != gone.entry.dot));
-            let mut live = entries.to_vec();
-            live.sort_by_key(|entry| Reverse(entry.rank()));
+            let live = Entry::newest_first(entries).into_iter().cloned().collect();
             newest.add(Past { key: key.clone(), live, gone });
             ControlFlow::Continue(())
         })?;
@@ -230,7 +231,7 @@ struct Newest {
 
 impl Newest {
     fn add(&mut self, mut past: Past) {
-        past.gone.sort_by_key(|gone| Reverse((gone.time(), gone.entry.rank())));
+        sort::by_key(&mut past.gone, |gone| Reverse((gone.time(), gone.entry.rank())));
         self.rows.insert((past.newest(), past.key.clone()), past);
         if self.rows.len() > self.most {
             self.rows.pop_first();

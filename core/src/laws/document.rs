@@ -13,6 +13,7 @@ use super::{Lawful, Record};
 use crate::crdt::DocumentView;
 use crate::crdt::document::text;
 use crate::row::{Rows, WriteRows};
+use crate::sort;
 use crate::value::Value;
 
 /// The path of the text that the updates edit.
@@ -82,7 +83,7 @@ impl Lawful for DocumentView {
         let doc = loaded.doc();
         let mut letters: Vec<char> =
             text(doc, TEXT).expect("the path is valid").unwrap_or_default().chars().collect();
-        letters.sort_unstable();
+        sort::ascending(&mut letters);
         let mut numbers = BTreeMap::new();
         if let Ok(Some((_, map))) = doc.get(ROOT, "numbers") {
             for name in doc.keys(&map) {
@@ -90,7 +91,7 @@ impl Lawful for DocumentView {
                 let all = doc.get_all(&map, &*name).expect("the key is there");
                 let values = all.into_iter().filter_map(|(value, _)| value.as_i64().map(Value::Int));
                 let mut values: Vec<Value> = values.collect();
-                values.sort();
+                sort::ascending(&mut values);
                 numbers.insert(key, values);
             }
         }
@@ -117,8 +118,8 @@ impl Lawful for DocumentView {
                 _ => {}
             }
         }
-        letters.sort_unstable();
-        numbers.values_mut().for_each(|values| values.sort());
+        sort::ascending(&mut letters);
+        numbers.values_mut().for_each(|values| sort::ascending(values));
         (letters, numbers)
     }
 }

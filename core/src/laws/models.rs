@@ -14,8 +14,10 @@ use crate::crdt::{
     FlagView, GCounterView, Keys, ListView, LogView, LwwMapView, LwwRegisterView, MvRegisterView, OnceKey,
     OrSetView, Place, PnCounterView, View,
 };
+use crate::gather::gather;
 use crate::id::ReplicaId;
 use crate::row::{Rows, WriteRows};
+use crate::sort;
 use crate::value::Value;
 
 /// The path of the object under test.
@@ -75,7 +77,7 @@ impl Lawful for GCounterView {
     }
 
     fn expected(record: &Record<'_, GCounterUpdate>) -> u64 {
-        let writers: BTreeSet<ReplicaId> = record.iter().map(|write| write.replica).collect();
+        let writers: BTreeSet<ReplicaId> = gather(record.iter().map(|write| write.replica));
         writers.into_iter().map(|writer| running_total(record, writer)).sum()
     }
 }
@@ -259,7 +261,7 @@ impl Lawful for LwwMapView {
             let rest = view.conflicts(rows, int(key)).expect(SHORT);
             Some((int(key), core::iter::once(newest).chain(rest).collect()))
         });
-        (values.collect(), visited)
+        (gather(values), visited)
     }
 
     fn expected(record: &Record<'_, MapUpdate>) -> Self::Read {
@@ -271,7 +273,7 @@ impl Lawful for LwwMapView {
             values(record, put, |update| Self::about(update) == int(key))
         };
         let all = (0..KEYS).map(|key| (int(key), Value::distinct(values_of(key))));
-        let shown: BTreeMap<_, _> = all.filter(|(_, values)| !values.is_empty()).collect();
+        let shown: BTreeMap<_, _> = gather(all.filter(|(_, values)| !values.is_empty()));
         let newest = shown.iter().map(|(key, values)| (key.clone(), values[0].clone())).collect();
         (shown, newest)
     }
@@ -290,7 +292,7 @@ fn values<U>(
 ) -> Vec<Value> {
     let puts = record.iter().filter_map(|write| Some((write, put(write)?)));
     let mut unseen: Vec<_> = puts.filter(|(write, _)| !record.is_seen_by(write, &matters)).collect();
-    unseen.sort_by_key(|(write, _)| Reverse(write.rank()));
+    sort::by_key(&mut unseen, |(write, _)| Reverse(write.rank()));
     unseen.into_iter().map(|(_, value)| int(value)).collect()
 }
 
@@ -458,7 +460,7 @@ impl Lawful for LogView {
         });
         let unseen = |write| !record.is_seen_by(write, |update| *update == LogUpdate::Trim);
         let mut entries: Vec<_> = appended.filter(|(write, _)| unseen(write)).collect();
-        entries.sort_by_key(|(write, _)| places[&write.id]);
+        sort::by_key(&mut entries, |(write, _)| places[&write.id]);
         let forwards: Vec<Value> = entries.into_iter().map(|(_, value)| value).collect();
         let backwards = forwards.iter().rev().cloned().collect();
         [forwards, backwards]
@@ -514,7 +516,7 @@ impl Lawful for ListView {
     fn read(rows: &Rows) -> Vec<Value> {
         let items = tested::<Self>().items(rows).expect(SHORT);
         let mut values: Vec<Value> = items.into_iter().map(|item| item.value).collect();
-        values.sort();
+        sort::ascending(&mut values);
         values
     }
 
@@ -531,7 +533,7 @@ impl Lawful for ListView {
             aims.insert(write.id, aim);
         }
         let mut values: Vec<Value> = shown_items(record, &aims).into_values().map(int).collect();
-        values.sort();
+        sort::ascending(&mut values);
         values
     }
 }
@@ -554,5 +556,5 @@ fn shown_items(
         });
         shown.max().map(|(_, shown)| (item, shown))
     };
-    inserts.filter_map(|write| newest(write.id)).collect()
+    gather(inserts.filter_map(|write| newest(write.id)))
 }

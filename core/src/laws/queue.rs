@@ -11,6 +11,7 @@ use quickcheck::{Arbitrary, Gen};
 use super::models::{key, tested};
 use super::{Lawful, Record, Write};
 use crate::crdt::{JobId, OnceKey, QueueView, Stage, Terms};
+use crate::gather::gather;
 use crate::row::{Rows, WriteRows};
 use crate::value::Value;
 
@@ -112,7 +113,7 @@ impl Lawful for QueueView {
         }
         let jobs: Vec<u8> = record.iter().map(|write| write.update.job).collect();
         let shown = |job: u8| Some((Value::Int(job.into()), shown(record, &did, job)?));
-        jobs.into_iter().filter_map(shown).collect()
+        gather(jobs.into_iter().filter_map(shown))
     }
 
     fn about(update: &QueueUpdate) -> Value {

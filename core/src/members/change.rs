@@ -10,6 +10,7 @@ use crate::gather::gather;
 use crate::id::{DeviceKey, RecordId, ReplicaId};
 use crate::identity::Identity;
 use crate::limits::{MEMBER_BYTES_MADE, MEMBER_ENDS};
+use crate::sort;
 use crate::state::{Ends, Written, end_of};
 
 /// An invitation that was neither used nor cancelled.
@@ -187,14 +188,14 @@ impl Members {
             (end > 0).then_some((u64::from_be_bytes(grant.0), !end, *replica))
         });
         let mut known: Vec<(u64, u64, ReplicaId)> = known.collect();
-        known.sort_unstable();
+        sort::ascending(&mut known);
         // Only a malicious device has more ids than fit. Rank the ids within each grant, so that it cannot crowd out other devices.
         let (mut rank, mut last) = (0, None);
         for (grant, ..) in &mut known {
             rank = if last.replace(*grant) == Some(*grant) { rank + 1 } else { 0 };
             *grant = rank;
         }
-        known.sort_unstable();
+        sort::ascending(&mut known);
         let ends: Ends = gather(known.into_iter().take(MEMBER_ENDS).map(|(_, end, replica)| (replica, !end)));
         let ends: Vec<(ReplicaId, u64)> = ends.into_iter().collect();
         BoundedVec::new(ends).unwrap_or_default()

@@ -37,6 +37,7 @@ use crate::gather::gather;
 use crate::id::{DeviceKey, GrantTag, RecordId, SpaceId, domain, hash_written};
 use crate::identity::{Genesis, Identity};
 use crate::limits::{MEMBER_BYTES, MEMBER_DEPTH, MEMBER_NAME_BYTES, MEMBER_RECORDS};
+use crate::sort;
 use crate::state::{Ends, Writers};
 
 pub use change::Invitation;
@@ -185,7 +186,7 @@ impl Members {
         };
         let mut all: Vec<(usize, &Record)> =
             self.records.iter().map(|(id, record)| (place(id, record), record)).collect();
-        all.sort_by_key(|(place, _)| *place);
+        sort::by_key(&mut all, |(place, _)| *place);
         all.into_iter().map(|(_, record)| record.clone()).collect()
     }
 

@@ -196,7 +196,7 @@ mod tests {
                 detector.heard(now);
             }
             let mut silences: Vec<_> = silences.into_iter().map(|ms| Duration::from_millis(u64::from(ms))).collect();
-            silences.sort();
+            crate::sort::ascending(&mut silences);
             let phis: Vec<_> = silences.iter().map(|silence| detector.phi(now + *silence)).collect();
             let at = detector.suspect_at();
             phis.iter().all(|phi| phi.is_finite() && *phi >= 0.0)

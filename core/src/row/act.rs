@@ -4,7 +4,6 @@
 //! timestamp, because after a fork the dot alone may mean another write.
 
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
@@ -59,10 +58,8 @@ pub(crate) struct Did {
 
 impl Did {
     pub(crate) fn new(key: &RowKey, live: &[Entry], wrote: Option<Wrote>) -> Self {
-        let mut sorted: Vec<&Entry> = live.iter().collect();
-        sorted.sort_unstable_by_key(|entry| Reverse(entry.rank()));
         let was = |entry: &Entry| Was { name: Name::of(entry), payload: entry.payload.clone() };
-        Self { key: key.clone(), before: sorted.into_iter().map(was).collect(), wrote }
+        Self { key: key.clone(), before: Entry::newest_first(live).into_iter().map(was).collect(), wrote }
     }
 
     /// Letters that an edit of a text inserted or deleted; see [`WriteRows::note_letters`](crate::row::WriteRows::note_letters).

@@ -2,6 +2,7 @@
 
 use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::cmp::Reverse;
 use core::fmt;
 use core::ops::Deref;
 
@@ -128,6 +129,13 @@ impl Entry {
     /// The order that decides among concurrent entries of one row: the largest wins.
     pub const fn rank(&self) -> (Timestamp, Dot) {
         (self.timestamp(), self.dot)
+    }
+
+    /// The entries of a row by [rank](Self::rank), the winner first.
+    pub(crate) fn newest_first(entries: &[Self]) -> Vec<&Self> {
+        let mut sorted: Vec<&Self> = entries.iter().collect();
+        sorted.sort_unstable_by_key(|entry| Reverse(entry.rank()));
+        sorted
     }
 
     /// Whether the entry matches its hash, as an entry of row `key`. False for damaged storage.

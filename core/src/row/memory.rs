@@ -10,6 +10,7 @@ use thiserror::Error;
 
 use crate::clock::{Timestamp, VersionVector};
 use crate::codec::BoundedVec;
+use crate::gather::gather;
 use crate::id::{Dot, ReplicaId};
 use crate::planted::Planted;
 use crate::row::access::DataError;
@@ -58,7 +59,7 @@ impl Rows {
         key: RowKey,
         payload: Option<Payload>,
     ) -> Dot {
-        let rows = BTreeMap::from([(key, payload)]);
+        let rows: BTreeMap<_, _> = gather([(key, payload)]);
         self.commit(author, timestamp, rows).expect("one row fits in a delta").last()
     }
 

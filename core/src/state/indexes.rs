@@ -4,7 +4,6 @@ use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString};
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 
@@ -161,8 +160,7 @@ impl Index {
         if self.spec.is_table() {
             return self.places_of_record(key, entries);
         }
-        let mut newest_first: Vec<&Entry> = entries.iter().collect();
-        newest_first.sort_unstable_by_key(|entry| Reverse(entry.rank()));
+        let newest_first = Entry::newest_first(entries);
         let lasts = newest_first.iter().position(|entry| expiry(key.kind(), &entry.payload).is_none());
         let shown = &newest_first[..lasts.map_or(entries.len(), |at| at + 1)];
         gather(shown.iter().map(|entry| self.place(key, entry)))

@@ -1,13 +1,13 @@
 //! Random values for property tests, biased towards edge cases.
 
 use alloc::boxed::Box;
-use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
 use quickcheck::{Arbitrary, Gen};
 
 use super::Value;
+use crate::gather::gather;
 
 /// Keys that the human-readable form must escape, and some that look like it.
 const KEYS: [&str; 8] = ["", "$", "$bytes", "$time", "$$float", "$$$bytes", "bytes", "a"];
@@ -46,7 +46,7 @@ fn nested(g: &mut Gen, levels: usize) -> Value {
         5 => Value::Text(String::arbitrary(g)),
         6 => Value::Bytes(Vec::arbitrary(g)),
         7 => Value::List(few(g).map(|()| nested(g, levels - 1)).collect()),
-        _ => Value::Map(few(g).map(|()| (key(g), nested(g, levels - 1))).collect::<BTreeMap<_, _>>()),
+        _ => Value::Map(gather(few(g).map(|()| (key(g), nested(g, levels - 1))))),
     }
 }
 

@@ -16,6 +16,7 @@ use serde::ser::{
     SerializeTupleStruct, SerializeTupleVariant, Serializer,
 };
 
+use crate::gather::gather;
 use crate::limits::VALUE_DEPTH;
 
 use super::form::{self, MILLIS_NAME, VALUE_NAME};
@@ -64,7 +65,7 @@ fn integer<N: TryInto<i64>>(number: N) -> Result<Value> {
 fn tagged(variant: Option<&'static str>, content: Value) -> Value {
     match variant {
         None => content,
-        Some(name) => Value::Map(BTreeMap::from([(name.to_string(), content)])),
+        Some(name) => Value::Map(gather([(name.to_string(), content)])),
     }
 }
 

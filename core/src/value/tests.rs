@@ -9,12 +9,13 @@ use rejoin_testkit::check_property;
 use serde::Serialize;
 
 use crate::error::CodecError;
+use crate::gather::gather;
 use crate::limits::{KEY_BYTES, PAYLOAD_BYTES, VALUE_DEPTH};
 
 use super::{Value, ValueError, decode_element, encode_element, from_value, to_value};
 
 pub(super) fn map<const N: usize>(entries: [(&str, Value); N]) -> Value {
-    Value::Map(entries.into_iter().map(|(key, value)| (key.to_string(), value)).collect())
+    Value::Map(gather(entries.map(|(key, value)| (key.to_string(), value))))
 }
 
 pub(super) fn list<const N: usize>(items: [Value; N]) -> Value {

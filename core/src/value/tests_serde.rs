@@ -91,6 +91,10 @@ fn round<T: Serialize + DeserializeOwned + PartialEq + Debug>(data: T, expected:
     assert_eq!(from_value::<T>(value).unwrap(), data);
 }
 
+fn tree<K: Ord, V>(entries: impl IntoIterator<Item = (K, V)>) -> BTreeMap<K, V> {
+    crate::gather::gather(entries)
+}
+
 #[test]
 fn scalars_and_containers() {
     round((), Value::Null);
@@ -115,15 +119,12 @@ fn scalars_and_containers() {
     round(Millis(-3), Value::Time(-3));
     round(vec![Some(Millis(1)), None], list([Value::Time(1), Value::Null]));
     round(HashMap::from([(String::from("a"), 1)]), map([("a", 1.into())]));
-    round(BTreeMap::from([(7u32, true), (10, false)]), map([("7", true.into()), ("10", false.into())]));
-    round(BTreeMap::from([(-7i64, ())]), map([("-7", Value::Null)]));
-    round(BTreeMap::from([(true, 1), (false, 0)]), map([("true", 1.into()), ("false", 0.into())]));
-    round(BTreeMap::from([('x', 1)]), map([("x", 1.into())]));
-    round(
-        BTreeMap::from([(Colour::Red, 1), (Colour::Green, 2)]),
-        map([("Red", 1.into()), ("Green", 2.into())]),
-    );
-    round(BTreeMap::from([(Some(1u8), 1)]), map([("1", 1.into())]));
+    round(tree([(7u32, true), (10, false)]), map([("7", true.into()), ("10", false.into())]));
+    round(tree([(-7i64, ())]), map([("-7", Value::Null)]));
+    round(tree([(true, 1), (false, 0)]), map([("true", 1.into()), ("false", 0.into())]));
+    round(tree([('x', 1)]), map([("x", 1.into())]));
+    round(tree([(Colour::Red, 1), (Colour::Green, 2)]), map([("Red", 1.into()), ("Green", 2.into())]));
+    round(tree([(Some(1u8), 1)]), map([("1", 1.into())]));
 }
 
 #[test]
@@ -197,8 +198,8 @@ fn what_does_not_fit_is_an_error() {
     assert_eq!(to_value(&u64::MAX), Err(ValueError::IntegerTooLarge));
     assert_eq!(to_value(&i128::MIN), Err(ValueError::IntegerTooLarge));
     assert_eq!(to_value(&u128::MAX), Err(ValueError::IntegerTooLarge));
-    assert_eq!(to_value(&BTreeMap::from([((1, 2), 3)])), Err(ValueError::KeyKind));
-    assert_eq!(to_value(&BTreeMap::from([(None::<u8>, 3)])), Err(ValueError::KeyKind));
+    assert_eq!(to_value(&tree([((1, 2), 3)])), Err(ValueError::KeyKind));
+    assert_eq!(to_value(&tree([(None::<u8>, 3)])), Err(ValueError::KeyKind));
 }
 
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -265,7 +266,7 @@ fn flatten_and_untagged_keep_every_kind() {
     let twice = Known {
         id: 1,
         place: Place { x: 0.0, at: Millis(0), raw: Blob(vec![]) },
-        rest: BTreeMap::from([("id".into(), Value::Null)]),
+        rest: tree([("id".into(), Value::Null)]),
     };
     assert_eq!(to_value(&twice), Err(ValueError::DuplicateKey("id".into())));
 }

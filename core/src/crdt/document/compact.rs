@@ -9,6 +9,7 @@ use super::loaded::guarded;
 use super::pieces::{Piece, Pieces};
 use crate::limits::DELTA_BYTES;
 use crate::row::WriteRows;
+use crate::sort;
 
 /// In a small document, one change in `2^EVERY_BITS` is a boundary.
 const EVERY_BITS: u32 = 5;
@@ -98,7 +99,7 @@ impl Loaded {
             .copied()
             .collect();
         // Remove saved documents first, because they are large.
-        shown.sort_by_key(|piece| matches!(piece, Piece::Change(_)));
+        sort::by_key(&mut shown, |piece| matches!(piece, Piece::Change(_)));
         shown.truncate(REMOVED);
         for piece in &shown {
             found.rows[piece].iter().try_for_each(|key| rows.remove(key.clone()))?;

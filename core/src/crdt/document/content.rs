@@ -7,6 +7,7 @@ use automerge::transaction::{Transactable, Transaction};
 use automerge::{Automerge, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, Value as Shown, ValueRef};
 
 use super::wrong;
+use crate::gather::gather;
 use crate::limits::{PATH_DEPTH, VALUE_DEPTH};
 use crate::row::DataError;
 use crate::value::Value;
@@ -115,7 +116,7 @@ fn value_of(doc: &Automerge, shown: &Shown<'_>, at: &ObjId, depth: usize) -> Res
         ObjType::Map | ObjType::Table => {
             let fields = doc.map_range(at, ..).map(|field| (field.id(), field.key, field.value));
             let fields = fields.map(|(id, key, value)| Ok((key.into_owned(), within(value, id)?)));
-            Value::Map(fields.collect::<Result<_, DataError>>()?)
+            Value::Map(gather(fields.collect::<Result<Vec<_>, DataError>>()?))
         }
     })
 }

@@ -11,6 +11,7 @@ use super::DocumentView;
 use super::pieces::{Piece, Pieces};
 use crate::id::ReplicaId;
 use crate::row::{ReadRows, WriteRows};
+use crate::sort;
 
 /// A document in memory. Call [`Loaded::refresh`] before each read, to apply new rows.
 #[derive(Debug)]
@@ -257,7 +258,7 @@ fn settled(pieces: &[(Piece, Vec<u8>)], units: TextEncoding) -> Automerge {
 
 /// Sorts changes so that dependencies come first. Changes with missing dependencies go last, and stay queued in the document.
 fn in_order(mut changes: Vec<Change>) -> Vec<Change> {
-    changes.sort_by_key(|change| (change.start_op(), change.hash()));
+    sort::by_key(&mut changes, |change| (change.start_op(), change.hash()));
     let (mut ordered, mut known) = (Vec::new(), BTreeSet::new());
     loop {
         let before = ordered.len();

@@ -15,6 +15,7 @@ use super::Loaded;
 use super::origins::{Copies, LetterId, Origins};
 use crate::limits::DELTA_BYTES;
 use crate::row::{DataError, RowKey, Undone, WriteRows};
+use crate::sort;
 
 /// Maximum bytes that one undo restores in a text. Its change must fit in a transaction.
 const RESTORED_BYTES: usize = DELTA_BYTES / 2;
@@ -143,7 +144,7 @@ fn restore(
         }
     }
     let mut all: Vec<(usize, Letter)> = (1..).zip(plan).chain(restored).collect();
-    all.sort_by_key(|(place, _)| *place);
+    sort::by_key(&mut all, |(place, _)| *place);
     all.into_iter().map(|(_, letter)| letter).collect()
 }
 

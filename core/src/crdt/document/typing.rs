@@ -12,6 +12,7 @@ use super::update::update;
 use super::version::check_known;
 use super::{Loaded, Splice, Version, content, splices, version, wrong};
 use crate::row::{DataError, WriteRows};
+use crate::sort;
 
 impl Loaded {
     /// Replaces `delete` characters of a text with `insert`. Creates the text if it is missing.
@@ -62,7 +63,7 @@ impl Loaded {
             None => {
                 let text = self.text_at(rows, path)?;
                 heads.extend(self.doc.hash_for_opid(&text));
-                heads.sort_unstable();
+                sort::ascending(&mut heads);
                 heads.dedup();
                 if self.doc.length_at(&text, &heads) > 0 {
                     let words =

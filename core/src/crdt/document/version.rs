@@ -11,6 +11,7 @@ use super::wrong;
 use crate::error::CodecError;
 use crate::id::{ReplicaId, parse_hex, write_hex};
 use crate::row::DataError;
+use crate::sort;
 
 /// Bytes of an actor that consists of a replica id and a time.
 const ACTOR: usize = 24;
@@ -47,7 +48,7 @@ impl FromStr for Version {
         }
         let hashes = text.split('.').take(HEADS + 1).map(|part| parse_hex::<32>(part).map(ChangeHash));
         let mut hashes: Vec<ChangeHash> = hashes.collect::<Option<_>>().ok_or(CodecError::Malformed)?;
-        hashes.sort_unstable();
+        sort::ascending(&mut hashes);
         hashes.dedup();
         if hashes.len() > HEADS { Err(CodecError::Malformed) } else { Ok(Self(hashes)) }
     }
@@ -142,7 +143,7 @@ pub fn splices(doc: &Automerge, text: &ObjId, from: &Version, to: &Version) -> O
 pub fn history(doc: &Automerge) -> Vec<Edit> {
     let mut changes = doc.get_changes_meta(&[]);
     // An operation has a higher number than all operations that its author had seen.
-    changes.sort_by_key(|change| (change.start_op, change.hash));
+    sort::by_key(&mut changes, |change| (change.start_op, change.hash));
     changes
         .into_iter()
         .map(|change| Edit {

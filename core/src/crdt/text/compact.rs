@@ -14,6 +14,7 @@ use super::session::Class;
 use super::size::Unit;
 use crate::planted::TextRule;
 use crate::row::{RowKey, WriteRows};
+use crate::sort;
 
 /// More notes, or more bytes of them, make a compaction due.
 const NOTES: usize = 64;
@@ -81,7 +82,7 @@ impl LoadedText {
         }
         let touched = united(facts.ids());
         let mut pages: Vec<(&RowKey, &Held)> = of(Class::Page).collect();
-        pages.sort_by_key(|(_, held)| held.extent.start);
+        sort::by_key(&mut pages, |(_, held)| held.extent.start);
         let start = |number: usize| pages.get(number).map_or(Id::MAX, |(_, held)| held.extent.start);
         let share = |number: usize| if number == 0 { 0 } else { start(number) }..start(number + 1);
         let mut reach = 0;

@@ -15,6 +15,7 @@ use super::size::Unit;
 use super::wrong;
 use crate::planted::TextRule;
 use crate::row::{RowKey, WriteRows};
+use crate::sort;
 use crate::value::Value;
 
 /// The name of the mark on the line break that ends a formatted paragraph.
@@ -141,7 +142,7 @@ impl LoadedText {
     }
 
     fn put_marks<W: WriteRows>(&mut self, rows: &mut W, mut changed: Changed) -> Result<(), W::Error> {
-        changed.sort_by(|one, other| one.0.cmp(&other.0));
+        sort::by(&mut changed, |one, other| one.0.cmp(&other.0));
         changed.dedup_by(|one, other| one.0 == other.0);
         self.hold_marks(&changed);
         self.unsure.extend(changed.iter().map(|(key, _)| key.clone()));

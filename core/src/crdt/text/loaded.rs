@@ -280,7 +280,7 @@ impl LoadedText {
         };
         if is_known {
             if unsure.len() > 1 {
-                unsure.sort();
+                unsure.sort_unstable();
                 unsure.dedup();
             }
             unsure.iter().try_for_each(|key| rows.peek(key, &mut |entries| compare(key, entries)))?;

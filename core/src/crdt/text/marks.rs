@@ -22,6 +22,7 @@ use super::size::Unit;
 use super::wrong;
 use crate::codec;
 use crate::row::{DataError, Payload, RowKey};
+use crate::sort;
 use crate::value::{Value, ValueError};
 
 /// A position that stays with a letter, on any device, whatever is edited around it. Its text form is hexadecimal.
@@ -221,7 +222,7 @@ impl Marks {
             let Range { start, end } = mark.range(rope);
             events.extend([start, end].map(|byte| (byte.saturating_sub(first).min(text.len()), number)));
         }
-        events.sort_unstable();
+        sort::ascending(&mut events);
         let (mut spans, mut open, mut done): (Vec<TextSpan>, Vec<(u64, usize)>, usize) = Default::default();
         for (byte, number) in events {
             if byte > done {

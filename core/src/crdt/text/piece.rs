@@ -353,7 +353,7 @@ mod tests {
             let mut expected: BTreeSet<_> = letters(&facts.letters).into_iter().collect();
             expected.retain(|(id, ..)| !facts.deleted.iter().any(|ids| ids.contains(id)));
             let mut live = letters(&facts.clone().live(&paths));
-            live.sort_unstable();
+            crate::sort::ascending(&mut live);
             live.iter().eq(&expected) && letters(&facts.summed(&paths).letters) == live
         }
     }

@@ -7,6 +7,7 @@ use core::ops::ControlFlow;
 use super::*;
 use crate::codec;
 use crate::feed::{Cursor, Record, Retention};
+use crate::sort;
 use crate::state::meta::meta_key;
 
 const ALL: Retention = Retention { bytes: u64::MAX, millis: u64::MAX };
@@ -59,7 +60,7 @@ fn the_feed_has_old_and_new_entries_of_local_and_remote_commits() {
         })
         .collect();
     let mut both: [&[u8]; 2] = [b"uno", b"eins"];
-    both.sort_by_key(|payload| told[3].2[0] != *payload);
+    sort::by_key(&mut both, |payload| told[3].2[0] != *payload);
     let none: Vec<&[u8]> = Vec::new();
     assert_eq!(
         told,

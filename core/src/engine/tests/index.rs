@@ -9,6 +9,7 @@ use core::time::Duration;
 use super::*;
 use crate::crdt::LwwMapView;
 use crate::index::IndexSpec;
+use crate::sort;
 use crate::value::{Span, Value};
 
 fn by(fields: &[&str]) -> IndexSpec {
@@ -202,7 +203,7 @@ fn a_large_index_is_built_and_dropped_in_steps_during_writes() {
     pair.save();
     pair.engines[0].check().unwrap();
     let mut wanted: Vec<_> = rows.iter().map(|(key, due)| (*due, key.clone())).collect();
-    wanted.sort();
+    sort::ascending(&mut wanted);
     assert_eq!(all(&pair.engines[0], &index), wanted.into_iter().map(|(_, key)| key).collect::<Vec<_>>());
 
     let mut steps = 0;
@@ -302,19 +303,21 @@ impl Store for Counting {
     }
 }
 
+fn open_over<S: Store>(store: S) -> Engine<S> {
+    let config = Config { push: Push::Streams, ..Config::new(SpaceId([7; 32])) };
+    Engine::open(config, Box::new(Ed25519::from_seed([1; 32])), store, [1; 32]).unwrap()
+}
+
 #[test]
 fn the_cost_of_fifty_results_is_independent_of_the_row_count() {
     let reads = |rows: i64| {
-        let store = Counting(MemoryStore::new(), alloc::rc::Rc::default());
-        let counted = store.1.clone();
-        let config = Config { push: Push::Streams, ..Config::new(SpaceId([7; 32])) };
-        let mut engine = Engine::open(config, Box::new(Ed25519::from_seed([1; 32])), store, [1; 32]).unwrap();
+        let mut engine = open_over(MemoryStore::new());
         let map = LwwMapView::at("tasks").unwrap();
         let index = by(&["due"]);
         engine.build_index(&index).unwrap();
         for batch in 0..rows / 250 {
             let numbers = batch * 250..(batch + 1) * 250;
-            let put = |n: i64, tx: &mut Transaction<'_, Counting>| {
+            let put = |n: i64, tx: &mut Transaction<'_, MemoryStore>| {
                 map.put(tx, alloc::format!("t{n}"), task("ada", n * 7919 % rows))
             };
             engine
@@ -322,11 +325,14 @@ fn the_cost_of_fifty_results_is_independent_of_the_row_count() {
                 .unwrap();
             while let Some(output) = engine.poll_output() {
                 if let Output::Persist(commit) = output {
-                    let result = engine.store_mut().0.apply(&commit);
+                    let result = engine.store_mut().apply(&commit);
                     engine.handle(NOW, Input::Persisted { commit: commit.id, result });
                 }
             }
         }
+        // This engine only reads, so the rest of it is not compiled for a second type of store.
+        let counted = alloc::rc::Rc::default();
+        let engine = open_over(Counting(engine.store_mut().clone(), alloc::rc::Rc::clone(&counted)));
         let (mut found, before) = (0, counted.get());
         let read = engine.reader().scan_index(&index, &Span::equal(&[]), true, &mut |_, entries| {
             found += entries.len();

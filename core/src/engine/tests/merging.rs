@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 use super::{NOW, Pair, apart, engine, write};
 use crate::boundary::{Event, Input, Now, Output, SessionId};
 use crate::row::{Kind, Object, ReadRows};
+use crate::sort;
 use crate::store::{Commit, MemoryStore, Store, StoreError, Table};
 use crate::sync::frame;
 use crate::sync::message::{Message, YouWere};
@@ -52,7 +53,7 @@ fn writes_during_a_merge_are_visible_and_survive_it() {
     pair.drain(1);
     assert_eq!(row(&pair, 8), [b"b, during"]);
     let mut both = row(&pair, 0);
-    both.sort_unstable();
+    sort::ascending(&mut both);
     assert_eq!(both, [b"a".to_vec(), b"b, during".to_vec()], "the writes are concurrent");
     assert_eq!(row(&pair, 4), [b"a"]);
     let changed = |event: &Event| matches!(event, Event::Changed { rows, more: false } if rows.len() >= 5);

@@ -10,6 +10,7 @@ use crate::crdt::OrSetView;
 use crate::id::ReplicaId;
 use crate::replica::Transaction;
 use crate::row::RowKey;
+use crate::sort;
 use crate::store::log::LogRecord;
 use crate::sync::deltas::{Linker, Tails, Unlinked};
 use crate::sync::message::{Deltas, Intro, Key, Name};
@@ -129,7 +130,7 @@ fn a_small_two_way_sync_takes_six_messages() {
     pair.save();
     let mut said = Vec::new();
     pair.meet(3, |_, message| said.push(codec::encode(message)[0]));
-    said.sort_unstable();
+    sort::ascending(&mut said);
     assert_eq!(said, [0, 0, 3, 3, 21, 21]);
     pair.check_same();
     let known = [0, 1].map(|number| pair.engines[number].version_vector());

@@ -14,6 +14,7 @@ use crate::id::{Dot, ReplicaId};
 use crate::identity::{Ed25519, Identity};
 use crate::replica::WriteError;
 use crate::row::{Entry, Kind, Object, Payload, RowKey, WriteRows};
+use crate::sort;
 use crate::store::{Change, Commit, MemoryStore, Store, Table};
 
 const NOW: Now = Now { mono_ms: 1, wall_ms: 1_800_000_000_000 };
@@ -281,7 +282,7 @@ fn entries_of_any_shape_round_trip_through_a_block() {
         let (mut gathered, mut expected) = (entries::Gathered::default(), Vec::new());
         let mut rows: Vec<RowKey> =
             (0..=draw(200)).map(|_| key(u32::try_from(draw(9999)).unwrap())).collect();
-        rows.sort();
+        sort::ascending(&mut rows);
         rows.dedup();
         for (number, row) in rows.iter().enumerate() {
             let author = usize::try_from(draw(3)).unwrap();

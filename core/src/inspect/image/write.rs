@@ -143,7 +143,7 @@ impl ImageWriter {
         progress: &mut dyn FnMut(u64),
     ) -> Result<Closing, StoreError> {
         let index: BTreeMap<ReplicaId, usize> =
-            heads.iter().enumerate().map(|(index, (id, _))| (*id, index)).collect();
+            crate::gather::gather(heads.iter().enumerate().map(|(index, (id, _))| (*id, index)));
         let (mut gathered, mut closing) = (Gathered::default(), Closing::default());
         let mut outcome = Ok(());
         store.scan(Table::Rows, &[], &mut |key, value| {

@@ -11,6 +11,7 @@ use crate::codec::BoundedVec;
 use crate::id::{ReplicaId, VectorDigest};
 use crate::limits::{FRAME_NAMED, KEY_BYTES, MENTIONS, PAYLOAD_BYTES};
 use crate::row::{DotRuns, Kind, Object, Payload, RowKey, Runs};
+use crate::sort;
 use crate::sync::hashed;
 use crate::sync::message::{Accept, BulkChunk, Deltas, Name};
 use crate::sync::table::column::{Columnar, Columns};
@@ -83,7 +84,7 @@ fn deltas(deltas: Vec<WireDelta>) -> Message {
 
 fn chunk(all: Vec<Some<BulkEntry>>, round: u32) -> Message {
     let mut entries: Vec<BulkEntry> = all.into_iter().map(|entry| entry.0).collect();
-    entries.sort_by_key(|entry| entry.seq);
+    sort::by_key(&mut entries, |entry| entry.seq);
     entries.dedup_by_key(|entry| entry.seq);
     let (replica, staged) = (ReplicaId::from_u128(7), BoundedVec::default());
     let live = entries.iter().map(|entry| entry.seq).collect();
