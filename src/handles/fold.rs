@@ -94,6 +94,9 @@ impl<T: Serialize + DeserializeOwned + 'static> Log<T> {
     /// checkpoints, then trim it. A late entry that belongs among the trimmed ones is applied on top of the newest
     /// result.
     ///
+    /// An undo or a revocation looks like a trim, so its entries stay in the result too. To drop them, start with new
+    /// checkpoints.
+    ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> rejoin::Result<()> {
     /// # let board = rejoin::Node::memory().await?.create("board").await?;
