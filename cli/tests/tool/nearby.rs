@@ -1,4 +1,4 @@
-//! Devices on one network find each other with a ticket that has no address. Each device runs in its own network namespace.
+//! Devices on one network find each other with a ticket that has no address. They run in network namespaces.
 
 use std::process::Command;
 
@@ -29,15 +29,54 @@ until [ "$(here counter get board/likes)" = 7 ]; do sleep 0.1; done
 echo met
 "#;
 
-#[test]
-fn devices_on_one_network_find_each_other_without_an_address() {
+/// Two pairs of devices. The switch connects the pairs only after each has met.
+const PAIRS: &str = r#"
+set -eu
+mount -t tmpfs tmpfs /run
+ip link add name switch up type bridge
+on() { name=$1; shift; ip netns exec "n${name#?}" "$REJOIN" --data "$FOLDER/$name" "$@"; }
+wait_for() { until [ "$(on "$1" counter get board/likes)" = "$2" ]; do sleep 0.2; done; }
+
+for n in 1 2; do
+  ip netns add "n$n"
+  ip link add "port$n" up type veth peer name eth netns "n$n"
+  ip -n "n$n" address add "10.9.0.$n/24" dev eth
+  ip -n "n$n" link set eth up
+  ip -n "n$n" link set lo up
+done
+ticket=$(on a1 new board | tail -n 1)
+for name in b1 a2 b2; do on $name join "$ticket" > "$FOLDER/said"; done
+for n in 1 2; do on "a$n" counter add board/likes $n > "$FOLDER/said"; done
+for name in a1 b1 a2 b2; do
+  on $name serve > "$FOLDER/said-$name" &
+  until [ -s "$FOLDER/said-$name" ]; do sleep 0.1; done
+done
+for n in 1 2; do wait_for "b$n" $n; done
+for n in 1 2; do ip link set "port$n" master switch; done
+wait_for b1 3
+echo met
+"#;
+
+fn check_meeting(script: &str) {
     if !works_alone(&["ip", "link"]) {
         return rejoin_testkit::skip("`unshare` cannot make namespaces here, or `ip` (iproute2) is missing");
     }
     let home = Home::empty();
     let mut machines = Command::new("timeout");
-    machines.arg(PATIENCE.as_secs().to_string()).arg("unshare").args(ALONE).args(["sh", "-c", MACHINES]);
+    machines.arg(PATIENCE.as_secs().to_string()).arg("unshare").args(ALONE).args(["sh", "-c", script]);
     machines.env("REJOIN", env!("CARGO_BIN_EXE_rejoin")).env("FOLDER", home.folder());
     let output = machines.output().expect("runs");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "met\n", "{output:?}");
+}
+
+#[test]
+fn devices_on_one_network_find_each_other_without_an_address() {
+    check_meeting(MACHINES);
+}
+
+/// Regression: two devices that started at once missed each other's answers, but heard a third device. They searched again only
+/// after five minutes.
+#[test]
+fn devices_that_have_missed_each_other_search_again() {
+    check_meeting(PAIRS);
 }

@@ -74,8 +74,10 @@ pub(super) fn limits(paused: bool) -> connection_limits::ConnectionLimits {
 
 #[cfg(not(target_family = "wasm"))]
 fn found_near(keys: &Keypair, mdns: bool) -> Result<Option<mdns::tokio::Behaviour>, Failure> {
-    let local = keys.public().to_peer_id();
-    Ok(mdns.then(|| mdns::tokio::Behaviour::new(mdns::Config::default(), local)).transpose()?)
+    // After its first answer, a node asks only this often. One question serves all nodes, because all hear the answers.
+    // With libp2p's five minutes, one lost answer would keep two devices apart for that long.
+    let config = mdns::Config { query_interval: Duration::from_secs(10), ..mdns::Config::default() };
+    Ok(mdns.then(|| mdns::tokio::Behaviour::new(config, keys.public().to_peer_id())).transpose()?)
 }
 
 /// Lets peers that cannot be dialled be reached through this node.
