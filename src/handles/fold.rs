@@ -94,8 +94,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Log<T> {
     /// checkpoints, then trim it. A late entry that belongs among the trimmed ones is applied on top of the newest
     /// result.
     ///
-    /// An undo or a revocation looks like a trim, so its entries stay in the result too. To drop them, start with new
-    /// checkpoints.
+    /// Entries that are undone or revoked after the fold stay in the result too. A fold with new checkpoints leaves them
+    /// out, but it also leaves out all trimmed entries.
     ///
     /// ```
     /// # #[tokio::main(flavor = "current_thread")] async fn main() -> rejoin::Result<()> {

@@ -29,7 +29,7 @@ until [ "$(here counter get board/likes)" = 7 ]; do sleep 0.1; done
 echo met
 "#;
 
-/// Two pairs of devices. The switch connects the pairs only after each has met.
+/// Two pairs of devices. The switch connects the pairs only after each pair has synced.
 const PAIRS: &str = r#"
 set -eu
 mount -t tmpfs tmpfs /run
@@ -74,8 +74,8 @@ fn devices_on_one_network_find_each_other_without_an_address() {
     check_meeting(MACHINES);
 }
 
-/// Regression: two devices that started at once missed each other's answers, but heard a third device. They searched again only
-/// after five minutes.
+/// Regression: a device that had found any other device searched again only after five minutes. Until then, it did not find the
+/// devices that it had missed.
 #[test]
 fn devices_that_have_missed_each_other_search_again() {
     check_meeting(PAIRS);

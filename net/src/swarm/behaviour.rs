@@ -74,8 +74,8 @@ pub(super) fn limits(paused: bool) -> connection_limits::ConnectionLimits {
 
 #[cfg(not(target_family = "wasm"))]
 fn found_near(keys: &Keypair, mdns: bool) -> Result<Option<mdns::tokio::Behaviour>, Failure> {
-    // After its first answer, a node asks only this often. One question serves all nodes, because all hear the answers.
-    // With libp2p's five minutes, one lost answer would keep two devices apart for that long.
+    // Once a node has found a peer, it searches only this often. One search serves all nodes, because all hear the answers.
+    // With libp2p's default of five minutes, one lost answer would keep two devices apart for that long.
     let config = mdns::Config { query_interval: Duration::from_secs(10), ..mdns::Config::default() };
     Ok(mdns.then(|| mdns::tokio::Behaviour::new(config, keys.public().to_peer_id())).transpose()?)
 }
