@@ -6,6 +6,7 @@
 //! device.
 
 use std::future::Future;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rejoin_core::Value;
@@ -46,6 +47,8 @@ pub struct Registration {
     rows: Map<String, Entry>,
     key: String,
     instance: String,
+    /// Aborting the task does not stop a check that is running on another thread. Its result must be ignored.
+    is_dropped: Arc<Mutex<bool>>,
     _checks: Task,
 }
 
@@ -57,6 +60,7 @@ impl std::fmt::Debug for Registration {
 
 impl Drop for Registration {
     fn drop(&mut self) {
+        *self.is_dropped.lock().unwrap_or_else(PoisonError::into_inner) = true;
         self.space.replica().serve(&self.instance, false);
         // If the node is already closed, the removal fails and the row expires later.
         let removed = self.space.work(|batch| {
@@ -125,22 +129,28 @@ impl Services {
             async move { answer.await.unwrap_or(false) }
         };
         replica.serve(&instance, is_well().await);
-        let renewed = (rows.clone(), key.clone(), instance.clone());
+        let is_dropped = Arc::new(Mutex::new(false));
+        let renewed = (rows.clone(), key.clone(), instance.clone(), Arc::clone(&is_dropped));
         let checks = Task::begin(async move {
-            let (rows, key, instance) = renewed;
+            let (rows, key, instance, is_dropped) = renewed;
             for count in 1_u32.. {
                 sleep(EVERY).await;
-                replica.serve(&instance, is_well().await);
+                let is_healthy = is_well().await;
+                let is_dropped = is_dropped.lock().unwrap_or_else(PoisonError::into_inner);
+                if *is_dropped {
+                    return;
+                }
+                replica.serve(&instance, is_healthy);
                 // The row disappears if an older registration of the same address is dropped, or if it expires during
                 // sleep.
                 let is_there = rows.get(&key).is_ok_and(|entry| entry.is_some());
-                if (count % RENEWED == 0 || !is_there) && write().await.is_err() {
-                    // The write failed, because the node is closed or its disk is full. The row will expire.
-                    continue;
+                if count % RENEWED == 0 || !is_there {
+                    // The write fails if the node is closed or its disk is full. The row then expires.
+                    let _ = write().detach();
                 }
             }
         });
-        Ok(Registration { space: self.0.clone(), rows, key, instance, _checks: checks })
+        Ok(Registration { space: self.0.clone(), rows, key, instance, is_dropped, _checks: checks })
     }
 
     /// Watches the healthy services with this name, ordered by node.

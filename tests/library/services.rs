@@ -1,7 +1,7 @@
 //! Peer health as other peers report it, service discovery, and single-flight fetches.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rejoin::testing::network;
@@ -132,5 +132,25 @@ async fn a_service_that_is_registered_again_is_found() {
     let start = Instant::now();
     until(printers(&home), |found| found.len() == 1).await;
     assert!(start.elapsed() < Duration::from_secs(60), "{:?}", start.elapsed());
+    net.close().await.expect("closed");
+}
+
+/// Regression: a check that ended after the drop announced the service again. It was then listed for an hour.
+#[tokio::test(start_paused = true)]
+async fn a_service_that_is_dropped_during_its_check_stays_gone() {
+    let net = network(1).await.expect("opens");
+    let home = net.create("home").await.expect("created").remove(0);
+    let held = Arc::new(Mutex::new(None));
+    let in_check = Arc::clone(&held);
+    let check = move || {
+        // This stands for another thread.
+        drop(in_check.lock().expect("no panic").take());
+        async { true }
+    };
+    let service = home.services().register("printer", "10.0.0.7:631", check).await.expect("registered");
+    *held.lock().expect("no panic") = Some(service);
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!(printers(&home).get().expect("read"), []);
+    assert!(home.objects().expect("read").is_empty(), "its row is removed");
     net.close().await.expect("closed");
 }
