@@ -26,9 +26,6 @@ use rejoin_net::host::Instant;
 use super::shared;
 use crate::Space;
 
-/// A claim that was not checked for this long is no longer tracked.
-const KEPT: Duration = Duration::from_secs(24 * 3600);
-
 /// Maximum pause of a failed job whose pause cannot be computed from its timestamps.
 const PAUSE: Duration = Duration::from_secs(3600);
 
@@ -43,6 +40,7 @@ struct Seen {
     /// Identifies the write of the claim. `None` if this process wrote the claim and has not checked it since.
     written: Option<(Timestamp, ReplicaId)>,
     first: Instant,
+    /// When a scan last met it.
     last: Instant,
     /// The age of the claim when it was first seen, or zero if unknown.
     before: Duration,
@@ -117,12 +115,19 @@ impl Leases {
             let age = own.map_or(0, |(time, _)| look.wall_ms.saturating_sub(time.millis()));
             let before = Duration::from_millis(age);
             let seen = Seen { written: job.since, first: look.now, last: look.now, before };
-            all.retain(|_, seen| look.now.duration_since(seen.last) < KEPT);
             all.insert(key.clone(), seen);
         }
         let Some(seen) = all.get_mut(&key) else { return lease };
         seen.last = look.now;
         lease.saturating_sub(look.now.duration_since(seen.first).saturating_add(seen.before))
+    }
+
+    /// Forgets the jobs that a scan has passed without finding a claim or a pause. Most of them are finished.
+    ///
+    /// `end` is the job at which the scan stopped, or `None` if it read the whole queue.
+    pub(super) fn forget_passed(&self, queue: &Object, end: Option<JobId>, look: Look) {
+        let is_passed = |(of, job): &Named| of == queue && end.is_none_or(|end| *job <= end);
+        self.all().retain(|job, seen| seen.last >= look.now || !is_passed(job));
     }
 }
 
@@ -195,6 +200,41 @@ mod tests {
         };
         leases.note((object.clone(), id), start);
         assert_eq!([left(10), left(29), left(30)], [20, 1, 0]);
+    }
+
+    /// Regression: a device tracked each claim of another worker for a day, and each new claim cost a pass over all of them.
+    #[tokio::test(start_paused = true)]
+    async fn the_claims_of_finished_jobs_are_forgotten() -> crate::Result<()> {
+        let node = crate::Node::memory_builder().offline(true).open().await?;
+        let office = node.create("office").await?;
+        let (mails, prints) = (office.queue::<u32>("mails"), office.queue::<u32>("prints"));
+        let take = async |queue: &crate::Queue<u32>| {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+            // The dropped value leaves a claim that this process only observes.
+            queue.take(LEASE).await.map(|job| job.map(|job| job.id))
+        };
+        prints.push(0).await?;
+        assert!(take(&prints).await?.is_some() && take(&prints).await?.is_none());
+        for number in 0..20 {
+            mails.push(number).await?;
+            let id = take(&mails).await?.expect("the new job");
+            assert_eq!(take(&mails).await?, None);
+            assert_eq!(shared(&office).leases.all().len(), 2, "one claim in each queue");
+            mails.remove(&id).await?;
+        }
+        node.close().await
+    }
+
+    #[test]
+    fn a_scan_that_stops_before_a_claim_does_not_restart_its_lease() {
+        let mut queue = Queue::new(ReplicaId::from_u128(1));
+        let ids = ["mail", "print"].map(|value| queue.push(value, &Terms::default()).expect("short"));
+        queue.claim(&ids[1], LEASE).expect("short");
+        let (leases, object, start) = (Leases::default(), queue.view().object(), Instant::now());
+        let (job, later) = (queue.jobs().remove(1), look(2, 0, start + LEASE));
+        assert_eq!(leases.left(object, &job, LEASE, look(2, 0, start)), LEASE);
+        leases.forget_passed(object, Some(ids[0]), later);
+        assert_eq!(leases.left(object, &job, LEASE, later), Duration::ZERO);
     }
 
     #[test]

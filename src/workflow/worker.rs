@@ -178,6 +178,7 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Queue<T> {
             }
             if jobs.len() < wanted.most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
+        leases.forget_passed(view.object(), jobs.get(wanted.most - 1).map(|job| job.id), look);
         Ok((jobs, again))
     }
 
