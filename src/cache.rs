@@ -123,6 +123,21 @@ mod tests {
     }
 
     /// Regression: documents edited in batches were never evicted.
+    /// Regression: a text that was written once counted as empty, so an import of many notes kept them all in memory.
+    #[tokio::test]
+    async fn a_text_counts_with_its_last_edit_and_its_objects() {
+        let node = crate::Node::memory_builder().offline(true).open().await.unwrap();
+        let board = node.create("board").await.unwrap();
+        board.text("note").insert(0, &"word ".repeat(10_000)).await.unwrap();
+        let letters = board.0.texts.held().1;
+        assert!(letters > 50_000, "{letters}");
+        board.text("note").embed(0, &crate::Value::Bytes(vec![7; 200_000])).await.unwrap();
+        assert!(board.0.texts.held().1 > letters + 200_000, "{:?}", board.0.texts.held());
+        board.text("note").unmark(0..1, "embed").await.unwrap();
+        assert!(board.0.texts.held().1 < letters + 20_000, "{:?}", board.0.texts.held());
+        node.close().await.unwrap();
+    }
+
     #[tokio::test]
     async fn documents_edited_in_batches_are_evicted_and_reloaded() {
         let node = crate::Node::memory_builder().offline(true).document_memory(1).open().await.unwrap();

@@ -242,12 +242,15 @@ impl Text {
         let mut loaded = lock(&shared);
         if self.own.is_none() {
             loaded.refresh(rows)?;
-            texts.weigh(view, loaded.memory());
         }
         if !loaded.has_rows() {
             check_first(rows, view.object())?;
         }
-        edit(&mut TextWriter { loaded: &mut loaded, rows, unit: self.unit })
+        let edited = edit(&mut TextWriter { loaded: &mut loaded, rows, unit: self.unit });
+        if self.own.is_none() {
+            texts.weigh(view, loaded.memory());
+        }
+        edited
     }
 
     fn commit<T>(&self, outcome: Result<(T, Option<rejoin_net::replica::Written>), Error>) -> Commit<T> {

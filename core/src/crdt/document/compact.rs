@@ -38,6 +38,7 @@ impl Loaded {
     pub(super) fn keep<W: WriteRows>(&mut self, rows: &mut W, mut change: Change) -> Result<(), W::Error> {
         let hash = change.hash();
         let piece = Piece::Change(hash);
+        self.bytes += change.raw_bytes().len();
         let bytes = change.bytes();
         piece.put(self.view.object(), rows, &bytes)?;
         self.pieces.insert(piece);

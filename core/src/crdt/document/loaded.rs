@@ -13,6 +13,9 @@ use crate::id::ReplicaId;
 use crate::row::{ReadRows, WriteRows};
 use crate::sort;
 
+/// About how many times deflate shrinks a saved document.
+const DEFLATED: usize = 3;
+
 /// A document in memory. Call [`Loaded::refresh`] before each read, to apply new rows.
 #[derive(Debug)]
 pub struct Loaded {
@@ -26,6 +29,8 @@ pub struct Loaded {
     pub(super) stray_actors: BTreeSet<ActorId>,
     /// Whether the saved form is known to load: no rows were applied since the last check.
     pub(super) proven: bool,
+    /// The approximate size of all changes, without compression. Automerge's own statistics leave out the size of values.
+    pub(super) bytes: usize,
     /// The number of edits so far.
     edits: u64,
     /// The state of the rows that the document is known to match; see [`ReadRows::state`].
@@ -47,6 +52,7 @@ impl Loaded {
             editor: None,
             stray_actors: BTreeSet::new(),
             proven: true,
+            bytes: 0,
             edits: 0,
             in_step: None,
         }
@@ -73,7 +79,8 @@ impl Loaded {
         let stats = self.doc.stats();
         let each =
             |count: u64, bytes: usize| usize::try_from(count).unwrap_or(usize::MAX).saturating_mul(bytes);
-        (16 * 1024_usize).saturating_add(each(stats.num_ops, 48)).saturating_add(each(stats.num_changes, 200))
+        let parts = [self.bytes, each(stats.num_ops, 48), each(stats.num_changes, 200)];
+        parts.into_iter().fold(16 * 1024, usize::saturating_add)
     }
 
     /// The number of stored changes that are not visible because their dependencies are missing. A concurrent clear causes this.
@@ -175,6 +182,7 @@ impl Loaded {
 
     fn changes(&mut self, fresh: &[(Piece, Vec<u8>)]) -> bool {
         let changes: Vec<Change> = fresh.iter().filter_map(change).collect();
+        self.bytes += changes.iter().map(|change| change.raw_bytes().len()).sum::<usize>();
         changes.is_empty() || guarded(|| self.doc_mut().apply_changes(changes).is_ok()) == Some(true)
     }
 
@@ -184,6 +192,8 @@ impl Loaded {
                 return true;
             }
             let Some(mut other) = saved(piece, self.doc.text_encoding()) else { return true };
+            // It repeats most of what the document has.
+            self.bytes = self.bytes.max(DEFLATED * piece.1.len());
             if self.doc.is_empty() {
                 self.doc = Arc::new(other);
                 return true;

@@ -139,7 +139,7 @@ impl LoadedText {
 
     /// An estimate of the bytes that it takes in memory.
     pub fn memory(&self) -> usize {
-        self.letters.memory() + self.len(Unit::Bytes) + self.rows.len() * 400
+        self.letters.memory() + self.len(Unit::Bytes) + self.rows.len() * 400 + 2 * self.marks.bytes
     }
 
     /// The letters of a range.
@@ -350,11 +350,10 @@ impl LoadedText {
     pub(super) fn hold_marks(&mut self, changed: &[(RowKey, Vec<Payload>)]) {
         for (key, payloads) in changed {
             let held = Held { payloads: payloads.clone(), ..Held::default() };
-            if payloads.is_empty() {
-                self.rows.remove(key)
-            } else {
-                self.rows.insert(key.clone(), held)
-            };
+            self.marks.bytes += held.bytes();
+            let before =
+                if payloads.is_empty() { self.rows.remove(key) } else { self.rows.insert(key.clone(), held) };
+            self.marks.bytes = self.marks.bytes.saturating_sub(before.as_ref().map_or(0, Held::bytes));
         }
         if !changed.is_empty() {
             self.marks.set(changed);

@@ -178,12 +178,14 @@ pub(super) struct Marks {
     pub(super) all: Vec<(RowKey, Mark)>,
     /// The edges of all marks, sorted.
     edges: Vec<TextAnchor>,
+    /// The size of their payloads. An embedded object can be much larger than the letters.
+    pub(super) bytes: usize,
 }
 
 impl Marks {
     /// Replaces the marks of some rows, which are sorted.
     pub(super) fn set(&mut self, rows: &[(RowKey, Vec<Payload>)]) {
-        let Self { all, edges } = self;
+        let Self { all, edges, .. } = self;
         for (_, mark) in all.extract_if(.., |(key, _)| rows.binary_search_by(|row| row.0.cmp(key)).is_ok()) {
             for edge in &mark.edges {
                 edges.remove(edges.binary_search(edge).expect("each edge is listed"));
