@@ -1,6 +1,7 @@
 //! Live notification of every local or remote change of a space, once it is durable on this device.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use rejoin_core::clock::Timestamp;
 use rejoin_core::crdt::{JobId, ListView, Place};
@@ -13,6 +14,9 @@ use tokio::sync::broadcast::error::RecvError;
 
 use crate::Result;
 use crate::relayed::is_hidden;
+
+/// Changes that are read at a time. A sync can report thousands of rows at once, each with a large value.
+const AHEAD: usize = 64;
 
 /// One change.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,12 +52,17 @@ pub enum Change {
 pub struct Changes {
     replica: Replica,
     news: broadcast::Receiver<News>,
+    /// The rows of the last notification, how many of them were read, and whether it left some out.
+    rows: Arc<[RowKey]>,
+    read: usize,
+    has_more: bool,
     waiting: VecDeque<Change>,
 }
 
 impl Changes {
     pub(crate) fn new(replica: &Replica) -> Self {
-        Self { replica: replica.clone(), news: replica.news(), waiting: VecDeque::new() }
+        let (rows, read, has_more, waiting) = Default::default();
+        Self { replica: replica.clone(), news: replica.news(), rows, read, has_more, waiting }
     }
 
     /// Waits for the next change. Returns `None` when the node is closed. Several writes of one row may arrive as one
@@ -63,18 +72,31 @@ impl Changes {
             if let Some(change) = self.waiting.pop_front() {
                 return Some(change);
             }
+            if self.read < self.rows.len() || self.has_more {
+                self.read_ahead()?;
+                continue;
+            }
             match self.news.recv().await {
-                Ok(News::Changed { rows, more }) => {
-                    let changes =
-                        rows.iter().filter(|row| !is_hidden(row)).map(|row| describe(&self.replica, row));
-                    self.waiting.extend(report(changes, more)?);
-                }
+                Ok(News::Changed { rows, more }) => (self.rows, self.read, self.has_more) = (rows, 0, more),
                 Ok(News::Closed) => return None,
                 Ok(_) => {}
                 Err(RecvError::Lagged(reports)) => return Some(Change::Missed { reports }),
                 Err(RecvError::Closed) => return None,
             }
         }
+    }
+
+    /// Reads the next rows of the last notification. The rows of a text stay together.
+    fn read_ahead(&mut self) -> Option<()> {
+        let is_one_text =
+            |a: &RowKey, b: &RowKey| [a.kind(), b.kind()] == [Kind::TEXT; 2] && a.path() == b.path();
+        let rest = &self.rows[self.read..];
+        let count = rest.chunk_by(is_one_text).take(AHEAD).map(<[RowKey]>::len).sum();
+        self.read += count;
+        let has_missed = count == rest.len() && std::mem::take(&mut self.has_more);
+        let rows = rest[..count].iter().filter(|row| !is_hidden(row));
+        self.waiting.extend(report(rows.map(|row| describe(&self.replica, row)), has_missed)?);
+        Some(())
     }
 }
 
@@ -167,6 +189,31 @@ mod tests {
 
     use super::*;
     use crate::Error;
+
+    /// Regression: all values of a notification were read at once, which could take hundreds of megabytes after a sync.
+    #[tokio::test]
+    async fn a_large_notification_is_read_in_parts() -> Result<()> {
+        let node = crate::Node::memory_builder().offline(true).open().await?;
+        let board = node.create("board").await?;
+        let (map, text, mut changes) = (board.map::<u32, u32>("m"), board.text("t"), board.changes());
+        let written = board.batch(|batch| {
+            (0..200).for_each(|key| batch.put(&map, key, key));
+            batch.text(&text, |writer| {
+                writer.replace(0..0, &"a".repeat(200))?;
+                (0..100).try_for_each(|at| writer.mark(2 * at..2 * at + 1, "bold", &true.into()))
+            });
+            Ok(())
+        });
+        written.await?;
+        let mut all = vec![changes.next().await];
+        assert!(changes.waiting.len() < AHEAD);
+        changes.has_more = true;
+        while !matches!(all.last(), Some(Some(Change::Missed { .. }))) {
+            all.push(changes.next().await);
+        }
+        assert_eq!(all.len(), 202, "each key, the text once, and the notice of more rows");
+        node.close().await
+    }
 
     /// Regression: a read error ended the subscription as if the node had closed.
     #[test]
