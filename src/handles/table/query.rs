@@ -1,5 +1,7 @@
 //! Queries on a table, and the indexes that make them fast.
 
+use std::collections::BTreeMap;
+use std::convert::identity;
 use std::ops::Bound;
 
 use data_encoding::BASE64URL_NOPAD;
@@ -18,8 +20,8 @@ use crate::{Error, Result, Snapshot, Watch};
 /// Most results that are read while writers wait. Longer reads use a snapshot.
 const SHORT: usize = 1024;
 
-/// A key and its record, after their place in the order.
-type Placed<T, K> = (Vec<u8>, (K, T));
+/// Results by their place in the order.
+type Placed<R> = BTreeMap<Vec<u8>, R>;
 
 /// A query on a table. It reads nothing until you ask for its results.
 ///
@@ -228,21 +230,26 @@ impl<T: DeserializeOwned + 'static, K: DeserializeOwned + 'static> TableQuery<T,
         })
     }
 
-    /// The readable results.
-    fn find(&self, rows: &Rows<'_>, after: Option<&[u8]>, most: usize) -> Result<Vec<Placed<T, K>>> {
+    /// The readable results. `keep` chooses what stays in memory of each.
+    fn find<R>(
+        &self,
+        rows: &Rows<'_>,
+        (after, most): (Option<&[u8]>, usize),
+        keep: fn((K, T)) -> R,
+    ) -> Result<Placed<R>> {
         let (decoder, mut skipped) = (self.table.0.decoder()?, Readable::<()>::new());
         let found = self.selection.run(rows, self.table.0.view()?, (after, most), &mut |_, it| {
-            decoder.pair(&it.key, &it.record).map_err(|record| skipped.push(Err(record))).ok()
+            decoder.pair(&it.key, &it.record).map_err(|record| skipped.push(Err(record))).ok().map(keep)
         })?;
         skipped.finish();
         if found.is_empty() && after.is_none() {
             self.check_types()?;
         }
-        Ok(found.into_iter().collect())
+        Ok(found)
     }
 
     fn records_in(&self, rows: &Rows<'_>) -> Result<Vec<(K, T)>> {
-        Ok(self.find(rows, None, self.limit)?.into_iter().map(|(_, record)| record).collect())
+        Ok(self.find(rows, (None, self.limit), identity)?.into_values().collect())
     }
 
     /// Returns the matching keys and records, in order. Skips [unreadable](TableQuery::unreadable) records.
@@ -256,7 +263,9 @@ impl<T: DeserializeOwned + 'static, K: DeserializeOwned + 'static> TableQuery<T,
 
     /// Returns the matching keys, in order.
     pub fn keys(&self) -> Result<Vec<K>> {
-        Ok(self.records()?.into_iter().map(|(key, _)| key).collect())
+        self.check()?;
+        let found = self.read(|rows| self.find(rows, (None, self.limit), |(key, _)| key))?;
+        Ok(found.into_values().collect())
     }
 
     /// Returns the first page, or the page at a cursor. [`TableQuery::limit`] is the size of a page.
@@ -266,12 +275,12 @@ impl<T: DeserializeOwned + 'static, K: DeserializeOwned + 'static> TableQuery<T,
     pub fn page(&self, cursor: Option<&str>) -> Result<RecordPage<T, K>> {
         self.check()?;
         let after = cursor.map(|cursor| self.place_of(cursor)).transpose()?;
-        let mut found = self.read(|rows| self.find(rows, after.as_deref(), self.limit.saturating_add(1)))?;
-        let has_more = found.len() > self.limit;
-        found.truncate(self.limit);
-        let last = found.last().map(|(place, _)| place).or(after.as_ref()).map_or(&[][..], |place| place);
+        let range = (after.as_deref(), self.limit.saturating_add(1));
+        let mut found = self.read(|rows| self.find(rows, range, identity))?;
+        let has_more = found.len() > self.limit && found.pop_last().is_some();
+        let last = found.keys().next_back().or(after.as_ref()).map_or(&[][..], |place| place);
         let next = has_more.then_some(self.cursor_at(last)?);
-        Ok(RecordPage { records: found.into_iter().map(|(_, record)| record).collect(), next })
+        Ok(RecordPage { records: found.into_values().collect(), next })
     }
 
     /// Counts all matching records, unreadable ones too. It ignores the limit.

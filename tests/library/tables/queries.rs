@@ -1,6 +1,7 @@
 //! Queries give the same results with any index or none, and a list plus its changes equals a fresh query.
 
 use std::cmp::Ordering;
+use std::sync::{Arc, LazyLock};
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -234,5 +235,26 @@ async fn a_cursor_outlives_its_record_and_a_wrong_query_says_why() -> Result<()>
     refused(tasks.query().equal("done", "true").count(), "invalid type");
     refused(tasks.query().equal("due", u64::MAX).watch_changes().catch_up(), "an integer must lie between");
     refused(tasks.index(&[]).await, "at least one field");
+    node.close().await
+}
+
+/// Regression: `keys` held all matching records in memory.
+#[tokio::test]
+async fn a_query_for_keys_holds_one_record_at_a_time() -> Result<()> {
+    static HELD: LazyLock<Arc<()>> = LazyLock::new(Arc::default);
+    fn hold() -> Arc<()> {
+        assert_eq!(Arc::strong_count(&HELD), 1, "the previous record is dropped");
+        Arc::clone(&HELD)
+    }
+    #[derive(serde::Deserialize)]
+    struct Counted {
+        #[serde(skip, default = "hold")]
+        _held: Arc<()>,
+    }
+    let (node, board) = alone().await?;
+    ["a", "b", "c"]
+        .into_iter()
+        .try_for_each(|key| board.table::<Task>("tasks").insert(key, task(key)).detach())?;
+    assert_eq!(board.table::<Counted>("tasks").query().keys()?, ["a", "b", "c"]);
     node.close().await
 }
