@@ -9,6 +9,10 @@ use rejoin_fleet::{Error, Fleet, Options, Timing};
 
 use crate::support::{Device, Hub, Hubs, PATIENCE, put, quick, rows, runtime, wait_for};
 
+/// The protocol and its request `Hold`, from docs/format.md.
+const FLEET: Protocol = Protocol::new("/rejoin/fleet/1", 1 << 20);
+const HOLD: u8 = 4;
+
 /// Creates spaces on the first hub until one has these holders.
 fn held_by(hubs: &Hubs, holders: &[usize]) -> SpaceId {
     let is_wanted = |space: &SpaceId| hubs.holders(space).iter().all(|hub| holders.contains(hub));
@@ -180,11 +184,10 @@ fn a_hub_takes_orders_only_from_hubs() {
     let space = devices.block_on(device.create("mine")).expect("a space");
     let ask = |request: &[u8]| {
         let network = device.network().expect("a network");
-        let answer =
-            network.call_at(&hubs[0].address, Protocol::new("/rejoin/fleet/1", 1 << 20), request, PATIENCE);
+        let answer = network.call_at(&hubs[0].address, FLEET, request, PATIENCE);
         String::from_utf8_lossy(&devices.block_on(answer).expect("an answer")).into_owned()
     };
-    let hold = rejoin::core::codec::encode(&(4_u8, hubs[0].ticket(space.id()).to_string()));
+    let hold = rejoin::core::codec::encode(&(HOLD, hubs[0].ticket(space.id()).to_string()));
     assert!(ask(&hold).contains("not in its directory") && !hubs[0].has(&space.id()));
     assert!(ask(&[200, 1, 2]).contains("does not know this request"));
     assert!(ask(&[1]).contains("h0"), "any device may list the hubs");
@@ -240,4 +243,43 @@ fn a_copy_has_the_data_from_its_arrival_until_it_is_left() {
     wait_for("the data", || has_data() && hub.rows(&id).len() == 1);
     hub.wait(async { hub.node().leave(&hub.node().space_by_id(&id)?).await }).expect("it is left");
     assert!(hub.has(&id) && !has_data());
+}
+
+#[test]
+fn a_new_copy_lacks_the_data_until_it_has_synced_with_the_hub_that_gave_it() {
+    let (mut hubs, device, threads) = (Hubs::new(2, &[4, 4], quick()), Hub::new(quick()), runtime());
+    let id = device.create("board");
+    // The test plays the first hub. Its copy syncs only while `stepped` runs.
+    hubs.0[0].kill();
+    let builder = Node::builder(hubs[0].data()).mdns(false).listen([hubs[0].address.clone()]);
+    let giver = threads.block_on(builder.open()).expect("it opens");
+    let stepped = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
+    let given = stepped.block_on(giver.join(&device.ticket(id))).expect("it joins");
+    stepped.block_on(given.joined(PATIENCE)).expect("the data arrives");
+
+    let (hub, hold) = (&hubs[1], rejoin::core::codec::encode(&(HOLD, device.ticket(id).to_string())));
+    let network = giver.network().expect("a network");
+    threads.block_on(network.call_at(&hub.address, FLEET, &hold, PATIENCE)).expect("an answer");
+    let copy = hub.node().space_by_id(&id).expect("a copy");
+    hub.wait(copy.joined(PATIENCE)).expect("the device sends its data");
+    assert!(!hub.fleet().has_data(&copy), "the device's data may be old");
+    wait_for("the sync", || {
+        stepped.block_on(async { tokio::time::sleep(quick().look).await });
+        hub.fleet().has_data(&copy)
+    });
+}
+
+#[test]
+fn an_empty_copy_that_was_handed_over_counts_after_a_crash() {
+    let mut hubs = Hubs::new(1, &[1, 16], quick());
+    let create = |number| hubs[0].wait(hubs[0].node().create(&format!("s{number}"))).expect("a space").id();
+    let id = (0..).map(create).find(|space| hubs.holders(space) == [1]).expect("one in a few");
+    wait_for("the copy", || hubs[1].has(&id));
+    // Falling asleep would also store that the copy is complete.
+    let awake = hubs[1].node().space_by_id(&id).expect("a copy");
+    wait_for("the drop", || !hubs[0].has(&id));
+    hubs.0[1].kill();
+    drop(awake);
+    hubs.0[1].start();
+    assert!(hubs[1].fleet().has_data(&hubs[1].node().space_by_id(&id).expect("a copy")));
 }
