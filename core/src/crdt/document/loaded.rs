@@ -298,3 +298,27 @@ fn add(doc: &mut Automerge, changes: &[Change]) {
         add(doc, second);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::crdt::Document;
+    use crate::value::Value;
+
+    /// Regression: the estimate counted only operations, so a cache of 64 MiB kept 4,000 documents with attachments of any size.
+    #[test]
+    fn the_memory_estimate_counts_large_values() {
+        let mut picture = alloc::vec![0; 100_000];
+        blake3::Hasher::new().finalize_xof().fill(&mut picture);
+        let mut document = Document::new(ReplicaId::from_u128(1));
+        let mut editor = document.load();
+        document.write(|_, rows| editor.put(rows, "picture", &Value::Bytes(picture))).unwrap();
+        let from_change = document.load().memory();
+        // The last change keeps its row beside the saved document.
+        document.splice("title", 0, 0, "a").unwrap();
+        assert!(document.write(|view, rows| view.load(rows)?.save(rows)).unwrap());
+        for memory in [editor.memory(), from_change, document.load().memory()] {
+            assert!((100_000..400_000).contains(&memory), "{memory}");
+        }
+    }
+}

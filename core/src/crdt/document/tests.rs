@@ -43,23 +43,6 @@ fn concurrent_first_writes_share_one_text() {
     assert_eq!(history(loaded(&a).doc()).iter().filter(|edit| edit.author.is_none()).count(), 2);
 }
 
-/// Regression: the estimate counted only operations, so a cache of 64 MiB kept 4,000 documents with attachments of any size.
-#[test]
-fn the_memory_estimate_counts_large_values() {
-    let mut picture = alloc::vec![0; 100_000];
-    blake3::Hasher::new().finalize_xof().fill(&mut picture);
-    let mut document = Document::new(A);
-    let mut editor = loaded(&document);
-    document.write(|_, rows| editor.put(rows, "picture", &Value::Bytes(picture))).unwrap();
-    let from_change = loaded(&document).memory();
-    // The last change keeps its row beside the saved document.
-    document.splice("title", 0, 0, "a").unwrap();
-    assert!(document.write(|view, rows| view.load(rows)?.save(rows)).unwrap());
-    for memory in [editor.memory(), from_change, loaded(&document).memory()] {
-        assert!((100_000..400_000).contains(&memory), "{memory}");
-    }
-}
-
 #[test]
 fn a_removed_container_can_be_created_again() {
     let mut a = Document::new(A);
