@@ -136,17 +136,20 @@ impl Services {
             for count in 1_u32.. {
                 sleep(EVERY).await;
                 let is_healthy = is_well().await;
-                let is_dropped = is_dropped.lock().unwrap_or_else(PoisonError::into_inner);
-                if *is_dropped {
-                    return;
-                }
-                replica.serve(&instance, is_healthy);
-                // The row disappears if an older registration of the same address is dropped, or if it expires during
-                // sleep.
-                let is_there = rows.get(&key).is_ok_and(|entry| entry.is_some());
-                if count % RENEWED == 0 || !is_there {
-                    // The write fails if the node is closed or its disk is full. The row then expires.
-                    let _ = write().detach();
+                let renewal = {
+                    let is_dropped = is_dropped.lock().unwrap_or_else(PoisonError::into_inner);
+                    if *is_dropped {
+                        return;
+                    }
+                    replica.serve(&instance, is_healthy);
+                    // The row disappears if an older registration of the same address is dropped, or if it expires
+                    // during sleep.
+                    let is_there = rows.get(&key).is_ok_and(|entry| entry.is_some());
+                    (count % RENEWED == 0 || !is_there).then(&write)
+                };
+                if let Some(renewal) = renewal {
+                    // It fails if the node is closed or its disk is full. The row then expires.
+                    let _ = renewal.await;
                 }
             }
         });
