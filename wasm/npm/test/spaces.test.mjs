@@ -123,3 +123,9 @@ for (const how of ["log", "snapshot"]) {
     assert.deepEqual([again.$.root, again.tasks.size, again.likes.value], [root, 4000, tasks]);
   });
 }
+
+test("a field cannot be called $, which holds the space", async (t) => {
+  const db = await open({ volatile: true });
+  t.after(() => db.close());
+  await assert.rejects(db.create({ $: counter() }), { code: "NAME", message: /cannot be called \$/ });
+});
