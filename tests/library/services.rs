@@ -143,7 +143,7 @@ async fn a_service_that_is_dropped_during_its_check_stays_gone() {
     let held = Arc::new(Mutex::new(None));
     let in_check = Arc::clone(&held);
     let check = move || {
-        // This stands for another thread.
+        // In an app, another thread would drop the registration at this moment.
         drop(in_check.lock().expect("no panic").take());
         async { true }
     };

@@ -192,7 +192,7 @@ impl Loaded {
                 return true;
             }
             let Some(mut other) = saved(piece, self.doc.text_encoding()) else { return true };
-            // It repeats most of what the document has.
+            // A saved document repeats most of the changes that are counted already, so its size is not added.
             self.bytes = self.bytes.max(DEFLATED * piece.1.len());
             if self.doc.is_empty() {
                 self.doc = Arc::new(other);

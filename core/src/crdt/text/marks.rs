@@ -178,7 +178,7 @@ pub(super) struct Marks {
     pub(super) all: Vec<(RowKey, Mark)>,
     /// The edges of all marks, sorted.
     edges: Vec<TextAnchor>,
-    /// The size of their payloads. An embedded object can be much larger than the letters.
+    /// The size of their payloads. A text holds each mark twice: as its payload, and decoded.
     pub(super) bytes: usize,
 }
 
