@@ -1,10 +1,11 @@
 //! Batches: atomic transactions over any objects of a space. Every device sees all of a batch or none of it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::mem::take;
 use std::time::Duration;
 
 use rejoin_core::ReplicaId;
-use rejoin_core::crdt::View;
+use rejoin_core::crdt::{ListEnd, View};
 use rejoin_core::engine::{Transaction, WriteError};
 use rejoin_core::row::Object;
 use rejoin_net::replica::Storage;
@@ -29,6 +30,8 @@ pub struct Batch<'a, 'tx> {
     failed: Option<Error>,
     /// Objects that have passed [`Batch::check`].
     checked: BTreeSet<Object>,
+    /// Where the lists end that this batch has pushed to.
+    ends: BTreeMap<Object, Option<ListEnd>>,
     /// See [`Batch::once`].
     pub(crate) keyed: Option<Keyed>,
 }
@@ -64,7 +67,14 @@ impl Space {
 
 impl<'a, 'tx> Batch<'a, 'tx> {
     fn new(space: &'a Space, transaction: &'a mut Transaction<'tx, Storage>) -> Self {
-        Self { space, transaction, failed: None, checked: BTreeSet::new(), keyed: None }
+        Self {
+            space,
+            transaction,
+            failed: None,
+            checked: BTreeSet::new(),
+            ends: BTreeMap::new(),
+            keyed: None,
+        }
     }
 
     /// Returns the first error, if a write failed.
@@ -262,12 +272,13 @@ impl<'a, 'tx> Batch<'a, 'tx> {
 
     /// Adds an item at the end of a list.
     pub fn push<T: Serialize + DeserializeOwned + 'static>(&mut self, list: &List<T>, value: T) {
-        let mut keyed = self.keyed.take();
-        self.act(list.0.in_batch(self.space), |view, tx| match &mut keyed {
-            Some(keyed) => view.push_once(tx, &keyed.next(view.object()), stored(&value)?).map(drop),
-            None => view.push(tx, stored(&value)?).map(drop),
+        let (space, mut keyed, mut ends) = (self.space, self.keyed.take(), take(&mut self.ends));
+        self.act(list.0.in_batch(space), |view, tx| {
+            let key = keyed.as_mut().map(|keyed| keyed.next(view.object()));
+            let end = ends.entry(view.object().clone()).or_default();
+            space.0.list_ends.push(view, tx, end, key.as_ref(), &stored(&value)?).map(drop)
         });
-        self.keyed = keyed;
+        (self.keyed, self.ends) = (keyed, ends);
     }
 
     /// Adds an entry to a log.
@@ -329,6 +340,7 @@ impl<'a, 'tx> Batch<'a, 'tx> {
 
     /// Returns the underlying transaction, for custom views. All views in [`crate::core::crdt`] can read and write it.
     pub fn rows(&mut self) -> &mut Transaction<'tx, Storage> {
+        self.ends.clear();
         self.transaction
     }
 }

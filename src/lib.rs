@@ -24,6 +24,7 @@ mod handles;
 mod incident;
 mod joining;
 mod kinds;
+mod list_ends;
 mod members;
 mod name;
 mod node;

@@ -16,6 +16,7 @@ use rejoin_net::network::address::is_relayed;
 use rejoin_net::replica::{News, Replica, Storage};
 
 use crate::announcement::Announcement;
+use crate::list_ends::ListEnds;
 use crate::place::{Facts, fact};
 use crate::single_flight::SingleFlight;
 use crate::tasks::blocking;
@@ -47,6 +48,7 @@ pub(crate) struct Inner {
     #[cfg(feature = "document")]
     pub(crate) documents: crate::cache::Cache<rejoin_core::crdt::DocumentView>,
     pub(crate) texts: crate::cache::Cache<rejoin_core::crdt::TextView>,
+    pub(crate) list_ends: ListEnds,
     pub(crate) announcement: Announcement,
     /// The state of the module `workflow`. Its type is erased, so that a space does not depend on that module.
     pub(crate) workflow: OnceLock<Box<dyn Any + Send + Sync>>,

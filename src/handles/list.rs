@@ -14,8 +14,8 @@ use crate::{Commit, Result, Unreadable, Watch};
 /// Items that one device inserts in sequence stay together, even if other devices insert at the same position. Of two
 /// concurrent moves, one wins. An edit wins over a concurrent removal, and a removal wins over a concurrent move.
 ///
-/// Each item has a permanent [`ItemId`], because other devices can shift its index at any time. Every call reads the
-/// whole list, so it suits hundreds or thousands of items.
+/// Each item has a permanent [`ItemId`], because other devices can shift its index at any time. A call that takes
+/// an index or returns the length reads the whole list, so those suit hundreds or thousands of items.
 #[derive(Debug)]
 pub struct List<T>(pub(crate) At<ListView>, pub(crate) PhantomData<fn() -> T>);
 
@@ -40,7 +40,7 @@ impl<T: Serialize + DeserializeOwned + 'static> List<T> {
 
     /// Adds an item at the end.
     pub fn push(&self, value: T) -> Commit<ItemId> {
-        self.0.write(|view, tx| view.push(tx, stored(&value)?))
+        self.0.write(|view, tx| self.0.space.0.list_ends.push(view, tx, &mut None, None, &stored(&value)?))
     }
 
     /// Sets the value of an item. Fails if the item does not exist. Fields that `T` does not know stay; see

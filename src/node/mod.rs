@@ -447,6 +447,7 @@ impl Node {
             #[cfg(feature = "document")]
             documents: crate::cache::Cache::new(self.0.settings.document_memory),
             texts: crate::cache::Cache::new(crate::cache::BYTES),
+            list_ends: Default::default(),
             announcement: Default::default(),
             workflow: Default::default(),
         }));

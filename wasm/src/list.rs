@@ -111,13 +111,6 @@ impl List {
         })
     }
 
-    /// Removes an item without reading the others.
-    #[wasm_bindgen(js_name = removeOnly)]
-    pub fn remove_only(&self, item: &str) -> Result<Written> {
-        let item = named(item)?;
-        self.0.put(false, |view, tx| view.remove_only(tx, item))
-    }
-
     /// The id of an item's row in the table; undefined for a text that names no item.
     #[wasm_bindgen(js_name = rowId, unchecked_return_type = "string | undefined")]
     pub fn row_id(&self, item: &str) -> JsValue {

@@ -25,6 +25,7 @@
 //! Cost: an item takes one row of about 40 bytes plus its value, and a moved item takes two rows. Finding an index reads the whole list, so
 //! a list suits hundreds or thousands of items. For more, or if the order follows from the data, sort a map.
 
+mod end;
 mod neighbours;
 
 use alloc::vec::Vec;
@@ -32,6 +33,7 @@ use core::fmt;
 use core::ops::ControlFlow;
 use core::str::FromStr;
 
+pub use self::end::ListEnd;
 use super::spot::Spot;
 use super::{OnceKey, Standalone, view::view};
 use crate::codec::number;
@@ -51,6 +53,8 @@ pub type List = Standalone<ListView>;
 
 /// The number of items on each side that the first attempt at rebalancing moves.
 const ROOM: usize = 8;
+/// The number of other items among which a removal looks for leftover moves.
+const SWEEP: usize = 32;
 /// Bytes of an item id.
 const NAME: usize = 24;
 
@@ -107,14 +111,6 @@ pub struct Item {
 struct Placed {
     spot: Spot,
     item: Item,
-    is_moved: bool,
-}
-
-/// All items in order, and the removed items that have a leftover move row.
-#[derive(Default)]
-struct Whole {
-    items: Vec<Placed>,
-    strays: Vec<ItemId>,
 }
 
 const VALUE: u8 = 1;
@@ -147,21 +143,17 @@ impl ListView {
         Ok(self.0.row(&element)?)
     }
 
-    fn whole<R: ReadRows>(&self, rows: &R) -> Result<Whole, R::Error> {
-        // The row of a move comes just before the row of its item. It is a stray until that row is seen, even if the value
-        // does not decode: a newer version may be able to read it.
-        let (mut whole, mut moved) = (Whole::default(), None);
+    /// All items in order.
+    fn whole<R: ReadRows>(&self, rows: &R) -> Result<Vec<Placed>, R::Error> {
+        // The row of a move comes just before the row of its item.
+        let (mut items, mut moved) = (Vec::new(), None);
         rows.scan(&self.0, &[], &mut |key, entries| {
             match (Self::item_of(key), key.element().last()) {
-                (Some(id), Some(&MOVED)) => {
-                    whole.strays.push(id);
-                    moved = newest(entries, Spot::from_bytes);
-                }
+                (Some(id), Some(&MOVED)) => moved = newest(entries, Spot::from_bytes).map(|spot| (id, spot)),
                 (Some(id), Some(&VALUE)) => {
-                    let is_moved = whole.strays.pop_if(|stray| *stray == id).is_some();
                     if let Some((home, value)) = newest(entries, decode_home) {
-                        let spot = moved.take().filter(|_| is_moved).unwrap_or(home);
-                        whole.items.push(Placed { spot, item: Item { id, value }, is_moved });
+                        let spot = moved.take().filter(|(of, _)| *of == id).map_or(home, |(_, spot)| spot);
+                        items.push(Placed { spot, item: Item { id, value } });
                     }
                 }
                 _ => {}
@@ -169,8 +161,8 @@ impl ListView {
             ControlFlow::Continue(())
         })?;
         // The sort is stable, so ids order the items that share a position.
-        sort::by(&mut whole.items, |one, other| one.spot.cmp(&other.spot));
-        Ok(whole)
+        sort::by(&mut items, |one, other| one.spot.cmp(&other.spot));
+        Ok(items)
     }
 
     /// The item that a row belongs to.
@@ -186,12 +178,12 @@ impl ListView {
 
     /// The items in their order.
     pub fn items<R: ReadRows>(&self, rows: &R) -> Result<Vec<Item>, R::Error> {
-        Ok(self.whole(rows)?.items.into_iter().map(|placed| placed.item).collect())
+        Ok(self.whole(rows)?.into_iter().map(|placed| placed.item).collect())
     }
 
     /// The number of items. Reads the whole list.
     pub fn len<R: ReadRows>(&self, rows: &R) -> Result<usize, R::Error> {
-        Ok(self.whole(rows)?.items.len())
+        Ok(self.whole(rows)?.len())
     }
 
     /// Whether the list is empty. Reads the whole list.
@@ -229,9 +221,20 @@ impl ListView {
         value: &Value,
     ) -> Result<ItemId, W::Error> {
         // The item and its position share one dot, so an insertion counts as one change.
-        let (items, fresh) = (self.whole(rows)?.items, rows.fresh());
+        let (items, fresh) = (self.whole(rows)?, rows.fresh());
         let spot = self.spot_at(rows, &items, index.unwrap_or(items.len()), fresh)?;
-        let home = encode_home(&spot, value)?;
+        self.put_new(rows, id, fresh, &spot, value)
+    }
+
+    fn put_new<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        id: Option<ItemId>,
+        fresh: Dot,
+        spot: &Spot,
+        value: &Value,
+    ) -> Result<ItemId, W::Error> {
+        let home = encode_home(spot, value)?;
         let id = id.unwrap_or_else(|| ItemId::new(&fresh, &home));
         rows.put(self.row(id, VALUE)?, home).map(|()| id)
     }
@@ -251,31 +254,6 @@ impl ListView {
         Ok(id)
     }
 
-    /// [`ListView::push_once`] for many items, with one read of the list. Returns how many were new.
-    pub fn push_all_once<W: WriteRows>(
-        &self,
-        rows: &mut W,
-        values: Vec<(OnceKey, Value)>,
-    ) -> Result<usize, W::Error> {
-        let (mut last, mut pushed) = (self.whole(rows)?.items.pop().map(|placed| placed.spot), 0);
-        for (key, value) in values {
-            let row = self.row(ItemId(key.cut()), VALUE)?;
-            if !rows.entries(&row)?.is_empty() {
-                continue;
-            }
-            pushed += 1;
-            last = Spot::run_between(last.as_ref(), None, rows.fresh(), 1).and_then(|mut spots| spots.pop());
-            if let Some(spot) = &last {
-                rows.put(row, encode_home(spot, &value)?)?;
-            } else {
-                // The positions have become too long. A single push makes room.
-                self.push_once(rows, &key, value)?;
-                last = self.whole(rows)?.items.pop().map(|placed| placed.spot);
-            }
-        }
-        Ok(pushed)
-    }
-
     /// Replaces the value of an item. Fails if the item does not exist.
     pub fn set<W: WriteRows>(
         &self,
@@ -291,7 +269,7 @@ impl ListView {
 
     /// Moves an item so that it ends up at `index`. Fails if the item does not exist, or if `index` is out of range.
     pub fn move_to<W: WriteRows>(&self, rows: &mut W, id: ItemId, index: usize) -> Result<(), W::Error> {
-        let mut others = self.whole(rows)?.items;
+        let mut others = self.whole(rows)?;
         others.remove(others.iter().position(|placed| placed.item.id == id).ok_or(DataError::NoItem)?);
         let fresh = rows.fresh();
         let spot = self.spot_at(rows, &others, index, fresh)?;
@@ -334,13 +312,32 @@ impl ListView {
 
     /// Removes an item. A concurrent edit keeps it. Writes nothing for an item that does not exist.
     pub fn remove<W: WriteRows>(&self, rows: &mut W, id: ItemId) -> Result<(), W::Error> {
-        let whole = self.whole(rows)?;
         rows.remove(self.row(id, VALUE)?)?;
-        if whole.items.iter().any(|placed| placed.item.id == id && placed.is_moved) {
-            rows.remove(self.row(id, MOVED)?)?;
+        self.strays_near(rows, id)?.into_iter().try_for_each(|stray| rows.remove(self.row(stray, MOVED)?))
+    }
+
+    /// The removed items that still have the row of a move, such as one that was concurrent with the removal. Reads from `start` on,
+    /// around the end of the ids, and stops after [`SWEEP`] items.
+    fn strays_near<R: ReadRows>(&self, rows: &R, start: ItemId) -> Result<Vec<ItemId>, R::Error> {
+        let (mut strays, mut items) = (Vec::new(), 0);
+        for (from, end) in [(&start.0[..], None), (&[], Some(start))] {
+            rows.scan(&self.0, from, &mut |key, _| {
+                match (Self::item_of(key), key.element().last()) {
+                    (id, _) if items == SWEEP || (end.is_some() && id >= end) => {
+                        return ControlFlow::Break(());
+                    }
+                    (Some(id), Some(&MOVED)) => strays.push(id),
+                    // The item counts even if its value does not decode: a newer version may be able to read it.
+                    (Some(id), Some(&VALUE)) => {
+                        strays.pop_if(|stray| *stray == id);
+                        items += 1;
+                    }
+                    _ => {}
+                }
+                ControlFlow::Continue(())
+            })?;
         }
-        // Also remove the leftover moves of items that were removed concurrently.
-        whole.strays.into_iter().try_for_each(|stray| rows.remove(self.row(stray, MOVED)?))
+        Ok(strays)
     }
 }
 

@@ -67,7 +67,7 @@ pub use document::{Document, DocumentView};
 pub use draft::Draft;
 pub use fenced::{Fenced, FencedView};
 pub use flag::{Flag, FlagView};
-pub use list::{Item, ItemId, List, ListView};
+pub use list::{Item, ItemId, List, ListEnd, ListView};
 pub use log::{Log, LogEntry, LogView, Place};
 pub use map::{LwwMap, LwwMapView};
 pub use once::{OnceKey, OnceView};

@@ -33,6 +33,7 @@ mod merging;
 mod mesh;
 mod pasts;
 mod presence;
+mod pushing;
 mod quota;
 mod recording;
 mod scans;

@@ -73,6 +73,11 @@ impl<'a, S: Store> Transaction<'a, S> {
         [self.reader.recent_rows(), &self.recent]
     }
 
+    /// Keeps the keys of changed rows from now on, for [`ReadRows::visit_changed`].
+    pub fn track_rows(&self) {
+        self.reader.recent_rows().enable();
+    }
+
     /// Whether an object has a live row that has not expired.
     pub fn has_rows(&self, object: &Object) -> Result<bool, WriteError> {
         let mut is_found = false;

@@ -1,6 +1,7 @@
 //! The keys of the rows that changed last, so that a reader can update its copy without a scan.
 
 use alloc::collections::VecDeque;
+use core::sync::atomic::{AtomicBool, Ordering};
 
 use crate::row::RowKey;
 
@@ -16,7 +17,7 @@ pub struct RecentRows {
     start: u64,
     end: u64,
     /// Pages always keep keys. Other programs only count changes until this is set.
-    is_enabled: bool,
+    is_enabled: AtomicBool,
 }
 
 /// A snapshot never changes, so it does not pay for a copy of the keys.
@@ -28,8 +29,8 @@ impl Clone for RecentRows {
 
 impl RecentRows {
     /// Keeps keys from now on.
-    pub const fn enable(&mut self) {
-        self.is_enabled = true;
+    pub fn enable(&self) {
+        self.is_enabled.store(true, Ordering::Relaxed);
     }
 
     /// The position after the newest change.
@@ -57,7 +58,7 @@ impl RecentRows {
     #[inline]
     pub(crate) fn push(&mut self, key: &RowKey) {
         self.end += 1;
-        if !self.is_enabled && !cfg!(target_family = "wasm") {
+        if !*self.is_enabled.get_mut() && !cfg!(target_family = "wasm") {
             self.start = self.end;
         } else if let Some((end, _)) = self.keys.back_mut().filter(|(_, last)| last == key) {
             *end = self.end;

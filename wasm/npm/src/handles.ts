@@ -193,9 +193,6 @@ export interface Item<T> {
   readonly value: T;
 }
 
-/** Up to this length, a deletion reads the whole list and also removes leftover moves of deleted items. */
-const SHORT_LIST = 64;
-
 const clamp = (index: number, last: number): number => Math.max(0, Math.min(Math.trunc(index) || 0, last));
 
 /** An ordered list whose items can be moved. */
@@ -242,7 +239,7 @@ export class List<T> extends Collection<raw.List, Item<T>, readonly Item<T>[]> {
 
   /** Removes an item. */
   delete(id: string): Commit {
-    return this.wrote(this.size > SHORT_LIST ? this.raw.removeOnly(id) : this.raw.remove(id), undefined);
+    return this.wrote(this.raw.remove(id), undefined);
   }
 
   /** Returns the value of an item, or `undefined`. */

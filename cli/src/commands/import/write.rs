@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use rejoin::core::crdt::{
-    BoundedCounterView, FencedView, FlagView, GCounterView, Hold, ListView, LogView, LwwMapView,
+    BoundedCounterView, FencedView, FlagView, GCounterView, Hold, ListEnd, ListView, LogView, LwwMapView,
     LwwRegisterView, MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
 };
 use rejoin::core::engine::WriteError;
@@ -26,6 +26,7 @@ pub(super) struct Writer<'a> {
     force: bool,
     /// For a list, by the hash of a value: how often the list had it, and how often the input has so far.
     items: BTreeMap<OnceKey, (u64, u64)>,
+    end: ListEnd,
     /// The view of a map, and whether it was empty at the first row. An empty map needs no lookups, because no key repeats.
     map: Option<(LwwMapView, bool)>,
     pub(super) records: RecordWriter,
@@ -53,6 +54,7 @@ impl<'a> Writer<'a> {
             kind,
             force,
             items,
+            end: ListEnd::default(),
             map: None,
             records: RecordWriter::new(path, force, holds)?,
         })
@@ -74,11 +76,24 @@ impl<'a> Writer<'a> {
             let tx = batch.rows();
             tx.force(self.force);
             if self.kind == Kind::LIST {
-                let missing = rows.into_iter().filter_map(|row| self.missing_item(row)).collect();
-                return Ok(ListView::at(self.path)?.push_all_once(tx, missing)?);
+                tx.track_rows();
+                return self.push_missing(tx, rows);
             }
             rows.into_iter().map(|row| self.row(tx, row).map(usize::from)).sum()
         })
+    }
+
+    /// Returns the number of pushed items.
+    fn push_missing(&mut self, tx: &mut impl WriteRows<Error = WriteError>, rows: Vec<Row>) -> Result<usize> {
+        let list = ListView::at(self.path)?;
+        list.find_end(tx, &mut self.end)?;
+        let before = self.end.items();
+        for row in rows {
+            if let Some((key, value)) = self.missing_item(row) {
+                list.push_at(tx, &mut self.end, Some(&key), &value)?;
+            }
+        }
+        Ok(self.end.items() - before)
     }
 
     /// Returns an item that the list lacks. Its id is derived from its value, so two devices that import one file get

@@ -2,7 +2,7 @@
 
 use alloc::vec::Vec;
 
-use super::{ItemId, ListView, MOVED, Spot, VALUE, decode_home, encode_home, newest};
+use super::{ItemId, ListView, MOVED, Spot, VALUE, decode_home, newest};
 use crate::id::Dot;
 use crate::row::{DataError, ReadRows, WriteRows};
 use crate::value::Value;
@@ -23,9 +23,7 @@ impl ListView {
     ) -> Result<Option<ItemId>, W::Error> {
         let fresh = rows.fresh();
         let Some(spot) = self.spot_between(rows, neighbours, fresh)? else { return Ok(None) };
-        let home = encode_home(&spot, value)?;
-        let id = ItemId::new(&fresh, &home);
-        rows.put(self.row(id, VALUE)?, home).map(|()| Some(id))
+        self.put_new(rows, None, fresh, &spot, value).map(Some)
     }
 
     /// Moves an item between two adjacent items. Returns `false` if there is no room. [`ListView::move_to`] makes room.
@@ -41,13 +39,11 @@ impl ListView {
         self.put_moved(rows, id, &spot).map(|()| true)
     }
 
-    /// Removes an item. Unlike [`ListView::remove`], it does not look for leftover moves of other removed items.
-    pub fn remove_only<W: WriteRows>(&self, rows: &mut W, id: ItemId) -> Result<(), W::Error> {
-        rows.remove(self.row(id, VALUE)?)?;
-        rows.remove(self.row(id, MOVED)?)
-    }
-
-    fn placed<R: ReadRows>(&self, rows: &R, id: ItemId) -> Result<Option<(Spot, Value)>, R::Error> {
+    pub(super) fn placed<R: ReadRows>(
+        &self,
+        rows: &R,
+        id: ItemId,
+    ) -> Result<Option<(Spot, Value)>, R::Error> {
         let home = newest(&rows.entries(&self.row(id, VALUE)?)?, decode_home);
         let moved = newest(&rows.entries(&self.row(id, MOVED)?)?, Spot::from_bytes);
         Ok(home.map(|(home, value)| (moved.unwrap_or(home), value)))

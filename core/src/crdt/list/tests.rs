@@ -49,8 +49,8 @@ fn rebalancing_makes_room_and_keeps_the_order() {
         meet(other, writer);
         assert_eq!(texts(writer), order, "after {n}");
         let whole = writer.view().whole(writer.rows()).unwrap();
-        assert!(whole.items.iter().all(|placed| placed.spot.as_bytes().len() <= 1024));
-        moved = whole.items.iter().filter(|placed| placed.is_moved).count();
+        assert!(whole.iter().all(|placed| placed.spot.as_bytes().len() <= 1024));
+        moved = writer.rows().iter().count() - whole.len();
     }
     assert!(moved > 0, "the test must cause a rebalance");
     let (last, first) = (a.items()[301].id, a.items()[299].id);
@@ -189,6 +189,26 @@ fn an_edit_beats_a_concurrent_removal_and_a_move_does_not() {
     a.remove(third).unwrap();
     assert_eq!(a.rows().iter().count(), 1);
     assert_eq!(texts(&a), values(&["A"]));
+}
+
+/// A removal reads only some items, so a long list loses its leftover moves over several removals.
+#[test]
+fn an_emptied_long_list_leaves_no_rows() {
+    let mut a = list(1);
+    let ids: Vec<ItemId> = (0..8 * SWEEP).map(|_| a.push("item").unwrap()).collect();
+    let mut b = a.fork(ReplicaId::from_u128(2));
+    let (gone, kept) = ids.split_at(4 * SWEEP);
+    ids.iter().for_each(|id| b.move_to(*id, 0).unwrap());
+    gone.iter().for_each(|id| a.remove(*id).unwrap());
+    meet(&mut a, &mut b);
+    let mut order: Vec<ItemId> = kept.iter().rev().copied().collect();
+    while let Some(id) = order.pop() {
+        a.remove(id).unwrap();
+        assert!(a.items().iter().map(|item| &item.id).eq(&order));
+        let is_first = order.len() == kept.len() - 1;
+        assert!(!is_first || a.rows().iter().count() > 2 * order.len(), "one removal read all items");
+    }
+    assert_eq!(a.rows().iter().count(), 0);
 }
 
 /// An insertion can reuse the position of a removed item, which a concurrent edit then restores.
