@@ -1,9 +1,9 @@
 //! Lists and logs.
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 
 use rejoin::core::crdt::{ItemId, LogEntry, LogView, Place};
-use rejoin::{Node, Space, Value};
+use rejoin::{Node, Snapshot, Space, Value};
 use rejoin_forms::feed::Authors;
 use serde_json::json;
 
@@ -95,8 +95,7 @@ pub(super) async fn log(
             return answer.rows(|rows| entries(&space, path, from, *last, rows));
         }
         Log::Trim { keep, .. } => {
-            let kept = log.tail(*keep)?;
-            let trim = log.trim(kept.first().map_or(&Place::END, |first| &first.place));
+            let trim = log.trim(&start_of_last(&space.snapshot()?, path, *keep)?);
             let removed = match receipt {
                 Some((quorum, within)) => trim.confirmed_by(quorum, within).await?,
                 None => trim.await?,
@@ -108,6 +107,19 @@ pub(super) async fn log(
     Ok(())
 }
 
+fn goes_on(left: &mut Range<usize>) -> ControlFlow<()> {
+    left.next().map_or(ControlFlow::Break(()), |_| ControlFlow::Continue(()))
+}
+
+/// The place of the first among the last `most` entries. It keeps none of their values.
+fn start_of_last(snapshot: &Snapshot, path: &str, most: usize) -> rejoin::Result<Place> {
+    let (mut left, mut start) = (0..most, Place::END);
+    LogView::at(path)?.visit_back(&snapshot.rows(), None, |entry| {
+        goes_on(&mut left).map_continue(|()| start = entry.place)
+    })?;
+    Ok(start)
+}
+
 /// Lists `most` entries: the first ones from a place on, or the last ones.
 fn entries(
     space: &Space,
@@ -117,14 +129,8 @@ fn entries(
     rows: &mut Rows<'_, '_>,
 ) -> rejoin::Result<()> {
     let (log, snapshot, mut authors) = (LogView::at(path)?, space.snapshot()?, Authors::of(space));
-    let goes_on = |left: &mut std::ops::Range<usize>| {
-        left.next().map_or(ControlFlow::Break(()), |_| ControlFlow::Continue(()))
-    };
     if let (None, Some(most)) = (from, most) {
-        let mut left = 0..most;
-        log.visit_back(&snapshot.rows(), None, |entry| {
-            goes_on(&mut left).map_continue(|()| from = Some(entry.place))
-        })?;
+        from = Some(start_of_last(&snapshot, path, most)?);
     }
     let mut left = 0..most.unwrap_or(usize::MAX);
     Ok(log.visit(&snapshot.rows(), from.as_ref(), |entry| {
