@@ -225,16 +225,21 @@ mod tests {
         node.close().await
     }
 
-    #[test]
-    fn a_scan_that_stops_before_a_claim_does_not_restart_its_lease() {
-        let mut queue = Queue::new(ReplicaId::from_u128(1));
-        let ids = ["mail", "print"].map(|value| queue.push(value, &Terms::default()).expect("short"));
-        queue.claim(&ids[1], LEASE).expect("short");
-        let (leases, object, start) = (Leases::default(), queue.view().object(), Instant::now());
-        let (job, later) = (queue.jobs().remove(1), look(2, 0, start + LEASE));
-        assert_eq!(leases.left(object, &job, LEASE, look(2, 0, start)), LEASE);
-        leases.forget_passed(object, Some(ids[0]), later);
-        assert_eq!(leases.left(object, &job, LEASE, later), Duration::ZERO);
+    #[tokio::test(start_paused = true)]
+    async fn a_scan_that_stops_before_a_claim_does_not_restart_its_lease() -> crate::Result<()> {
+        let node = crate::Node::memory_builder().offline(true).open().await?;
+        let mails = node.create("office").await?.queue::<u32>("mails");
+        let take = async |lease| mails.take(lease).await.map(|job| job.map(|job| job.id));
+        let (first, second) = (mails.push(1).await?, mails.push(2).await?);
+        assert_eq!(
+            [take(LEASE / 2).await?, take(LEASE).await?, take(LEASE).await?],
+            [Some(first), Some(second), None]
+        );
+        tokio::time::sleep(LEASE * 2 / 3).await;
+        assert_eq!(take(LEASE * 2).await?, Some(first));
+        tokio::time::sleep(LEASE * 2 / 3).await;
+        assert_eq!(take(LEASE).await?, Some(second));
+        node.close().await
     }
 
     #[test]
