@@ -1,5 +1,6 @@
 //! The storage that JavaScript provides: an object that appends records.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -25,6 +26,8 @@ export interface Keeper {
   append(space: string, record: Uint8Array): Promise<void>;
   /** Stores or deletes a fact (metadata), after all earlier requests. */
   keep(space: string, name: string, value: Uint8Array | undefined): void;
+  /** Atomically replaces all earlier records of a space. Without this method, the records pile up. */
+  replace?(space: string, records: Uint8Array[]): Promise<void>;
   /** Deletes a space. */
   forget(space: string): void;
 }
@@ -46,6 +49,9 @@ extern "C" {
     fn keep(this: &Keeper, space: &str, name: &str, value: Option<Uint8Array>) -> Result<()>;
 
     #[wasm_bindgen(method, catch)]
+    fn replace(this: &Keeper, space: &str, records: Array) -> Result<Promise>;
+
+    #[wasm_bindgen(method, catch)]
     fn forget(this: &Keeper, space: &str) -> Result<()>;
 
     /// A list of stored spaces.
@@ -64,14 +70,23 @@ impl Page {
     }
 }
 
-struct Records(Page, SpaceId);
+/// A journal is compacted when it has grown by this many bytes, or by the size of its last image if that is more.
+const GROWTH_BYTES: usize = 64 * 1024 * 1024;
+
+struct Records {
+    page: Page,
+    space: SpaceId,
+    /// Bytes that may be appended until the next compaction.
+    room: SendWrapper<Cell<usize>>,
+}
 
 impl Journal for Records {
     fn append(
         &self,
         record: Vec<u8>,
     ) -> futures::future::BoxFuture<'static, std::result::Result<(), StoreError>> {
-        let (page, space) = (self.0.clone(), self.1.to_string());
+        let (page, space) = (self.page.clone(), self.space.to_string());
+        self.room.set(self.room.get().saturating_sub(record.len()));
         // A short record is passed on at once, so that it is stored even if the page closes in this task.
         let started =
             (record.len() <= SLICE_BYTES).then(|| page.0.append(&space, Uint8Array::from(&record[..])));
@@ -84,6 +99,26 @@ impl Journal for Records {
         };
         let kept = async move { kept.await.map(drop).map_err(|error| store_error(&error)) };
         Box::pin(SendWrapper::new(kept))
+    }
+
+    fn compact(&self, image: &mut dyn FnMut() -> std::result::Result<Vec<Vec<u8>>, StoreError>) {
+        if self.room.get() == 0 {
+            self.replace(image);
+        }
+    }
+}
+
+impl Records {
+    /// After a failure the journal stays as it is, until it has grown as much again.
+    #[inline(never)]
+    fn replace(&self, image: &mut dyn FnMut() -> std::result::Result<Vec<Vec<u8>>, StoreError>) {
+        self.room.set(GROWTH_BYTES);
+        let can_replace = Reflect::get(&self.page.0, &"replace".into()).is_ok_and(|it| it.is_function());
+        let Some(Ok(records)) = can_replace.then(image) else { return };
+        self.room.set(records.iter().map(Vec::len).sum::<usize>().max(GROWTH_BYTES));
+        let records = records.iter().map(|record| Uint8Array::from(&record[..])).collect();
+        // The future handles a rejection, also when it is dropped.
+        drop(self.page.0.replace(&self.space.to_string(), records).map(JsFuture::from));
     }
 }
 
@@ -103,7 +138,11 @@ async fn copy_in_slices(record: Vec<u8>) -> Uint8Array {
 
 impl Shelf for Page {
     fn journal(&self, space: &SpaceId) -> Arc<dyn Journal> {
-        Arc::new(Records(self.clone(), *space))
+        Arc::new(Records {
+            page: self.clone(),
+            space: *space,
+            room: SendWrapper::new(Cell::new(GROWTH_BYTES)),
+        })
     }
 
     fn keep(&self, space: &SpaceId, name: &str, value: Option<&[u8]>) {

@@ -1,8 +1,8 @@
 //! The journal of a space in memory: the host stores each commit as a record. Browsers need this, because their calls
 //! cannot block.
 //!
-//! The host appends records, and returns them in order when the space is reopened. At any time, it may atomically
-//! replace them with those of an [`image`].
+//! The host appends records, and returns them in order when the space is reopened. It keeps the journal short with
+//! [`Journal::compact`].
 
 use futures::future::BoxFuture;
 use rejoin_core::codec::{self, BoundedBytes, BoundedVec};
@@ -12,6 +12,12 @@ use rejoin_core::store::{Changes, Commit, MemoryStore, Store, StoreError, Table}
 pub trait Journal: Send + Sync {
     /// Makes a record durable, after all earlier ones. An error means that none of it was stored.
     fn append(&self, record: Vec<u8>) -> BoxFuture<'static, Result<(), StoreError>>;
+
+    /// Offers to shorten the journal. It is called before most appends, when no earlier record is on its way.
+    ///
+    /// `image` returns records that can replace all earlier ones, and takes time in proportion to the space. Replace them
+    /// atomically, and before the next record. If that fails, keep the old ones.
+    fn compact(&self, _image: &mut dyn FnMut() -> Result<Vec<Vec<u8>>, StoreError>) {}
 }
 
 /// Approximate size of one record of an image.

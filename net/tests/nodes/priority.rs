@@ -71,9 +71,10 @@ async fn add_and_save(node: &Node) {
     saved.expect("the write does not wait for the merge").expect("saved");
 }
 
-/// A journal that holds back the record of a merge.
+/// A journal that holds back the record of a merge, and takes each offer to compact.
 struct Slow {
     records: Arc<Mutex<Vec<Vec<u8>>>>,
+    images: Mutex<Vec<Vec<Vec<u8>>>>,
     merging: Notify,
     release: Arc<Semaphore>,
 }
@@ -100,6 +101,12 @@ impl Journal for Slow {
             Ok(())
         })
     }
+
+    fn compact(&self, image: &mut dyn FnMut() -> Result<Vec<Vec<u8>>, StoreError>) {
+        let Ok(image) = image() else { return };
+        self.records.lock().expect("no panic").clone_from(&image);
+        self.images.lock().expect("no panic").push(image);
+    }
 }
 
 /// The counter of a node that is opened on these records.
@@ -115,7 +122,8 @@ async fn counter_in(records: &[Vec<u8>]) -> i64 {
 async fn a_write_is_saved_while_a_merge_is_not() {
     let sender = without_log(3000).await;
     let release = Arc::new(Semaphore::new(0));
-    let slow = Arc::new(Slow { records: Arc::default(), merging: Notify::new(), release });
+    let slow =
+        Arc::new(Slow { records: Arc::default(), images: Mutex::default(), merging: Notify::new(), release });
     let mut setup = Setup::new().peer(sender.address());
     setup.committer = Committer::Journal(slow.clone());
     let node = setup.start().await;
@@ -127,8 +135,11 @@ async fn a_write_is_saved_while_a_merge_is_not() {
     assert_eq!(counter_in(&after_crash).await, 2);
     assert_eq!(counter_in(&node.replica.image().expect("an image")).await, 2, "a compacted journal");
 
+    slow.images.lock().expect("no panic").clear();
     slow.release.add_permits(1);
     node.replica.ready_for_backup().await.expect("saved");
+    let after_merge = slow.images.lock().expect("no panic")[0].clone();
+    assert_eq!(counter_in(&after_merge).await, 2, "a crash between a compaction and the next record");
     assert_eq!(node.replica.moment().expect("readable").1, 3001);
     sender.until("the writes arrive", |status| status.rows == 3001).await;
     assert_eq!(sender.counter(), 2);

@@ -23,6 +23,29 @@ test("awaited writes survive a new page and a browser restart", async (t) => {
   assert.deepEqual(await third.evaluate("[board.$.root, db.isDurable, [...board.tasks.get('a').bytes]]"), [root, true, [7]]);
 });
 
+test("a journal is compacted while its page writes", async (t) => {
+  const { server, launch } = await set(t);
+  const browser = await launch();
+  const first = await page(t, browser, server.url);
+  await first.evaluate(OPEN);
+  const [rounds, root] = await first.evaluate(`(async () => {
+    const clear = IDBObjectStore.prototype.delete;
+    let [rounds, isCompacted] = [0, false];
+    IDBObjectStore.prototype.delete = function (keys) {
+      isCompacted ||= this.name === "records";
+      return clear.call(this, keys);
+    };
+    for (; !isCompacted && rounds < 200; rounds += 1) {
+      await Promise.all([board.tasks.set("same", "x".repeat(250_000) + rounds), board.likes.add(1)]);
+    }
+    return [rounds, board.$.root];
+  })()`);
+  assert.ok(rounds < 200, "100 MB were appended");
+  await first.close();
+  const second = await page(t, browser, server.url);
+  assert.deepEqual([await second.evaluate(OPEN), await second.evaluate("board.$.root")], [rounds, root]);
+});
+
 /**
  * Opens a page whose database already has a board, and records its requests for later parts of the module. Asynchronous requests
  * are held until `give` is called.

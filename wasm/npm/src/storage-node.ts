@@ -136,6 +136,10 @@ async function writeWhole(folder: string, name: string, bytes: Uint8Array): Prom
   try {
     await file.writeFile(bytes);
     await file.sync();
+  } catch (error) {
+    // On a full disk, the rest would take the room of later writes.
+    await rm(beside, { force: true });
+    throw error;
   } finally {
     await file.close();
   }
@@ -257,7 +261,8 @@ class Folder implements Storage {
     try {
       await file.appendFile(bytes);
       await file.datasync();
-      if (isNew && size === 0) await syncFolder(this.path);
+      // The file may be new, or renamed by a compaction that did not get to sync the folder.
+      if (isNew) await syncFolder(this.path);
     } catch (error) {
       // Remove the partial entry, which would corrupt the journal. A failed sync may have dropped earlier writes, so after one
       // nothing is appended until the file is read again.

@@ -163,6 +163,7 @@ class Member {
       const keeper = {
         append: (space: string, record: Uint8Array) => storage.append(space, record).catch(failed),
         keep: storage.keep.bind(storage),
+        replace: storage.replace.bind(storage),
         forget: storage.forget.bind(storage),
       };
       const { lost, follow } = await witness(this.name, storage);

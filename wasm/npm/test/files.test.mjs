@@ -68,6 +68,29 @@ test("a long journal is compacted", async (t) => {
   await db.close();
 });
 
+// Regression: only `open` compacted. A process that ran for long left a journal that was too large to be read.
+test("a journal is compacted while it is written", async (t) => {
+  const path = await folder(t);
+  let db = await open({ path });
+  let board = await db.create(schema, { name: "board" });
+  const file = await journal(path);
+  let [rounds, size, longest] = [0, 0, 0];
+  // Stop at the first write after the compaction, so that no later one can hide a loss.
+  for (; size === longest && rounds < 300; rounds += 1) {
+    board.tasks.set("same", { text: "x".repeat(200_000), n: rounds });
+    await Promise.all([board.tasks.set(`${rounds}`, rounds), board.likes.add(1)]);
+    ({ size } = await stat(file));
+    longest = Math.max(longest, size);
+  }
+  assert.ok(longest < 70_000_000 && size < 12_000_000, `${longest} bytes became ${size}`);
+  const { root } = board.$;
+  await db.close();
+  db = await open({ path });
+  board = db.space("board", schema);
+  assert.deepEqual([board.$.root, board.likes.value, board.tasks.size], [root, rounds, rounds + 1]);
+  await db.close();
+});
+
 test("a torn last entry is ignored, and other damage is reported", async (t) => {
   const path = await folder(t);
   const db = await open({ path });

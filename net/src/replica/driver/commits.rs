@@ -82,6 +82,9 @@ impl Commits {
                 InFlight::Memory { outcome: (commit, Ok(Merged::default())), patience: PATIENCE }
             }
             Committer::Journal(journal) => {
+                if commit.merge.is_none() {
+                    journal.compact(&mut || self.shared.state().image());
+                }
                 let listed = match &mut self.shared.state().engine {
                     Some(engine) => {
                         engine.store_mut().in_memory().and_then(|store| store.changes_of(&commit))

@@ -32,7 +32,6 @@ use tracing::{Instrument, error_span};
 
 use super::costs::{Allowance, AskDisk};
 use super::driver::{Driver, Inbox};
-use super::journal;
 use super::state::features::Features;
 use super::state::joining::Joining;
 use super::state::membership::{Closed, Membership};
@@ -323,14 +322,10 @@ impl Replica {
         Ok(self.shared.state().engine()?.snapshot(self.shared.clock.now()))
     }
 
-    /// Returns records that hold the durable state of a space in memory. They can replace all earlier records of its
-    /// [`journal`](crate::replica::journal).
+    /// Returns records that hold the durable state of a space in memory, as its [`journal`](crate::replica::journal) does.
+    /// They lack a commit that is on its way.
     pub fn image(&self) -> Result<Vec<Vec<u8>>, StoreError> {
-        let mut state = self.shared.state();
-        let engine = state.engine_to_write()?;
-        let (mut records, side) = (journal::image(engine.store_mut().in_memory()?)?, engine.side_records());
-        records.extend((!side.is_empty()).then(|| journal::record(&side)));
-        Ok(records)
+        self.shared.state().image()
     }
 
     /// Waits until a [`Self::moment`] has every write that was reported as saved. That takes time only during a long merge.

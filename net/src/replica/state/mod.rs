@@ -25,6 +25,7 @@ use tokio::sync::{Notify, broadcast};
 use tracing::warn;
 
 use super::costs::{AskDisk, DelayReason};
+use super::journal;
 use super::storage::Storage;
 use super::traces::Writers;
 use crate::PeerId;
@@ -199,6 +200,14 @@ impl State {
     pub(crate) fn engine_to_write(&mut self) -> Result<&mut Engine<Storage>, StoreError> {
         self.engine()?;
         if self.closing { Err(closed()) } else { self.engine.as_mut().ok_or_else(closed) }
+    }
+
+    /// See [`Replica::image`](super::Replica::image).
+    pub(crate) fn image(&mut self) -> Result<Vec<Vec<u8>>, StoreError> {
+        let engine = self.engine_to_write()?;
+        let (mut records, side) = (journal::image(engine.store_mut().in_memory()?)?, engine.side_records());
+        records.extend((!side.is_empty()).then(|| journal::record(&side)));
+        Ok(records)
     }
 
     /// Starts to track the durability of the change that was just written, if any.
