@@ -1,5 +1,7 @@
 //! Leaves a space, ends its membership, or deletes it from this device.
 
+use rejoin_core::SpaceId;
+
 use super::Node;
 use crate::place::fact;
 use crate::{Error, Multiaddr, Result, Space, Ticket};
@@ -90,5 +92,16 @@ impl Node {
             Ok(())
         })
         .await
+    }
+
+    /// Deletes an [unusable](Self::unusable) space from the [host's storage](crate::Builder::shelf), so that it can be joined again.
+    /// Changes that only this device had are lost. Returns whether there was such a space.
+    pub fn forget_unusable(&self, id: &SpaceId) -> Result<bool> {
+        let _opening = self.opening();
+        self.check_open()?;
+        let (Some(shelf), Some(Err(_))) = (&self.0.settings.shelf, self.find(id)) else { return Ok(false) };
+        self.spaces_lock().remove(id);
+        shelf.forget(id);
+        Ok(true)
     }
 }

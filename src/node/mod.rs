@@ -358,6 +358,10 @@ impl Node {
             return Ok(space);
         }
         self.check_open()?;
+        // The space is unusable. New records would follow the unreadable ones, and be lost with them.
+        if self.0.settings.shelf.is_some() && self.find(&id).is_some() {
+            return self.space_by_id(&id);
+        }
         self.check_name(&id, name)?;
         #[cfg(not(target_family = "wasm"))]
         self.make_room();

@@ -223,3 +223,23 @@ async fn the_host_keeps_a_new_name_even_for_a_damaged_space() -> rejoin::Result<
     assert!(matches!(node.space_or_create("plans").await, Err(Error::Unusable { .. })));
     node.space_or_create("board").await.map(drop)
 }
+
+/// Regression: the join began an empty space. Its records followed the damaged one, so the next opening lost them too.
+#[tokio::test]
+async fn an_unusable_space_is_joined_only_after_it_is_deleted() -> rejoin::Result<()> {
+    let host = Host::default();
+    let node = host.open().await;
+    let board = node.create("board").await?;
+    board.counter("n").add(1).await?;
+    let (id, ticket) = (board.id(), board.ticket(Grant::Write).await?);
+    assert!(!node.forget_unusable(&id)?);
+    node.close().await?;
+    host.held().spaces.get_mut(&id).expect("kept").records[0][20] ^= 1;
+    let node = host.open().await;
+    assert!(matches!(node.join(&ticket).await, Err(Error::Unusable { .. })));
+    assert!(node.forget_unusable(&id)? && node.unusable().is_empty());
+    node.join(&ticket).await?.counter("n").add(2).await?;
+    node.close().await?;
+    assert_eq!(host.open().await.space_named("board")?.counter("n").get()?, 2);
+    Ok(())
+}

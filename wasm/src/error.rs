@@ -20,7 +20,13 @@ pub fn thrown(error: Error) -> JsValue {
 
 /// Like [`thrown`], for an error that is still needed.
 pub fn described(error: &Error) -> JsValue {
-    fail(code(error), &error.to_string())
+    let advice = match error {
+        Error::Unusable { .. } => {
+            ". If no update of the app reads it, pass its id from db.unusable to db.delete(id, { force: true }), and join again"
+        }
+        _ => "",
+    };
+    fail(code(error), &format!("{error}{advice}"))
 }
 
 fn code(error: &Error) -> &'static str {

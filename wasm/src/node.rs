@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use js_sys::{Array, Function, Promise};
+use rejoin::core::SpaceId;
+use rejoin::core::id::parse_hex;
 use rejoin::net::keys::Keys;
 use rejoin::{Node as Inner, Ticket};
 use wasm_bindgen::JsValue;
@@ -154,6 +156,11 @@ impl Node {
         promise(async move { node.forget(&space, true).await.map_err(thrown).map(|()| JsValue::UNDEFINED) })
     }
 
+    /// Deletes a stored space that could not be opened.
+    pub fn discard(&self, id: &str) -> Result<()> {
+        parse_hex(id).map_or(Ok(()), |id| self.node.forget_unusable(&SpaceId(id)).map(drop).map_err(thrown))
+    }
+
     /// Starts the background work of a dormant node, including dialling the addresses from its tickets.
     pub fn wake(&self) -> Result<()> {
         self.node.wake().map_err(thrown)
@@ -168,7 +175,7 @@ impl Node {
     /// Returns the stored spaces that could not be opened, as pairs of id and reason.
     #[wasm_bindgen(unchecked_return_type = "[id: string, why: string][]")]
     pub fn unusable(&self) -> Array {
-        let pair = |(id, why): (rejoin::core::SpaceId, Arc<rejoin::Error>)| {
+        let pair = |(id, why): (SpaceId, Arc<rejoin::Error>)| {
             JsValue::from(Array::of2(&id.to_string().into(), &why.to_string().into()))
         };
         self.node.unusable().into_iter().map(pair).collect()

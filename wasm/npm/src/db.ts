@@ -147,9 +147,10 @@ export class Db {
   /**
    * Deletes a space from this device, in all tabs. Other devices keep their copies.
    * Fails with `ONLY_HERE` if it has changes that no other device holds, unless `force` is set.
+   * With `force`, it also takes the id of an {@link unusable} space.
    */
   async delete(space: SpaceRef, { force = false }: { force?: boolean } = {}): Promise<void> {
-    await this.home.delete(this.#idOf(space), force);
+    await this.home.delete(this.unusable.find(({ id }) => force && id === space)?.id ?? this.#idOf(space), force);
   }
 
   /**

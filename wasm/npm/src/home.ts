@@ -173,6 +173,11 @@ export class Store implements Home {
   }
 
   async delete(id: string, force: boolean): Promise<void> {
+    if (force && this.unusable.some((space) => space.id === id)) {
+      await whole();
+      this.node.discard(id);
+      return this.storage?.forgotten;
+    }
     await this.#change(id, "gone", async (space) => {
       if (!force && standing(space).unsynced > 0) {
         throw new RejoinError("ONLY_HERE", `${space.name()} has changes that no other device is known to hold: sync first, or pass { force: true }`);

@@ -90,7 +90,7 @@ export class Tab implements Home {
   }
 
   get unusable(): Home["unusable"] {
-    return this.#welcome?.unusable ?? [];
+    return this.#welcome?.unusable.filter(({ id }) => !this.#spaces.has(id)) ?? [];
   }
 
   get isPaused(): boolean {

@@ -133,6 +133,27 @@ test("a torn last entry is ignored, and other damage is reported", async (t) => 
   assert.equal(await look(), 2);
 });
 
+// Regression: the join began an empty space behind the unreadable record, and the next `open` lost what was written since.
+test("an unusable space is joined only after it is deleted", async (t) => {
+  const path = await folder(t);
+  let db = await open({ path });
+  const { $: space } = await db.create(schema, { name: "board" });
+  const [id, ticket] = [space.id, await space.ticket()];
+  await db.close();
+  const storage = await openFolder(path);
+  await storage.append(id, new Uint8Array(20));
+  await storage.close();
+  db = await open({ path });
+  await assert.rejects(db.join(ticket, schema), { code: "DAMAGED", message: /db\.delete/ });
+  await assert.rejects(db.delete(id), { code: "UNKNOWN_SPACE" });
+  await db.delete(db.unusable[0].id, { force: true });
+  await (await db.join(ticket, schema)).likes.add(2);
+  await db.close();
+  db = await open({ path });
+  assert.deepEqual([db.unusable, db.space("board", schema).likes.value], [[], 2]);
+  await db.close();
+});
+
 test("close reports an unawaited change that could not be stored", async (t) => {
   const path = await folder(t);
   const db = await open({ path });
