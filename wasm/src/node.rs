@@ -98,13 +98,14 @@ impl Node {
         })
     }
 
-    /// Loads spaces that the other node stores. A space that is already here stays unchanged.
-    #[wasm_bindgen(js_name = takeIn)]
-    pub fn take_in(&self, kept: &KeptSpaces) -> Result<()> {
+    /// Loads spaces that the other node stores, and returns them. A space that is already here stays unchanged.
+    #[wasm_bindgen(js_name = takeIn, unchecked_return_type = "Space[]")]
+    pub fn take_in(&self, kept: &KeptSpaces) -> Result<Array> {
+        let spaces = Array::new();
         for (id, kept) in shelf::kept(kept)? {
-            self.node.take_in(id, kept).map_err(thrown)?;
+            spaces.push(&Space(self.node.take_in(id, kept).map_err(thrown)?).into());
         }
-        Ok(())
+        Ok(spaces)
     }
 
     /// Returns the node's peer id.

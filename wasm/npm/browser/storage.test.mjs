@@ -46,6 +46,33 @@ test("a journal is compacted while its page writes", async (t) => {
   assert.deepEqual([await second.evaluate(OPEN), await second.evaluate("board.$.root")], [rounds, root]);
 });
 
+// Regression: for each space, opening listed all spaces again and wrote the witness. 400 spaces took 7 s.
+test("opening, a second tab and a write ask each space only a few times", async (t) => {
+  const { server, launch } = await set(t);
+  const [browser, spaces] = [await launch(), 40];
+  const first = await page(t, browser, server.url);
+  await first.evaluate(`(async () => {
+    await ${OPEN};
+    for (let n = 1; n < ${spaces}; n += 1) await db.create({});
+    await db.close();
+    const asked = Object.getPrototypeOf(await (await rejoin.open({ volatile: true })).home.node.create("any"));
+    globalThis.calls = 0;
+    for (const name of ["id", "status"]) {
+      const call = asked[name];
+      asked[name] = function () {
+        calls += 1;
+        return call.call(this);
+      };
+    }
+  })()`);
+  const second = await page(t, browser, server.url);
+  for (const tab of [first, second]) {
+    await tab.evaluate(`${OPEN}.then(() => board.likes.add(1))`);
+    const calls = await first.evaluate("[calls, (calls = 0)][0]");
+    assert.ok(calls >= spaces && calls < 20 * spaces, `${calls} calls`);
+  }
+});
+
 /**
  * Opens a page whose database already has a board, and records its requests for later parts of the module. Asynchronous requests
  * are held until `give` is called.

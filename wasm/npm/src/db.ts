@@ -114,7 +114,7 @@ export class Db {
 
   /** Opens a space that is on this device, by its name or its id. */
   space<S extends Schema>(name: string, schema: S): Board<S> {
-    const space = this.spaces.find((here) => here.name === name || here.id === name);
+    const space = this.#named(name) ?? this.#spaces.get(name);
     if (space === undefined) {
       const names = this.spaces.map((here) => here.name).join(", ") || "none yet";
       throw new RejoinError("UNKNOWN_SPACE", `there is no space ${name} here; there is ${names}`);
@@ -129,7 +129,7 @@ export class Db {
   async spaceOrCreate<S extends Schema>(name: string, schema: S, { closed = false }: { closed?: boolean } = {}): Promise<Board<S>> {
     checkName(name);
     await loaded(schema);
-    const space = this.spaces.find((here) => here.name === name) ?? this.#space(await this.home.spaceOrCreate(name, closed));
+    const space = this.#named(name) ?? this.#space(await this.home.spaceOrCreate(name, closed));
     return space.open(schema);
   }
 
@@ -200,6 +200,10 @@ export class Db {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
+  }
+
+  #named(name: string): Space | undefined {
+    return [...this.#spaces.values()].find((here) => here.name === name);
   }
 
   #idOf(space: SpaceRef): string {

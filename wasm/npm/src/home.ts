@@ -94,13 +94,16 @@ const succeeds = (act: Promise<unknown>): Promise<boolean> =>
     () => false,
   );
 
+const byId = (node: raw.Node): Map<string, raw.Space> => new Map(node.spaces().map((space) => [space.id(), space]));
+
 /** A node with its own storage, or with none. */
 export class Store implements Home {
   readonly #told = new Set<Told>();
   /** The presence value of each tab, by space. Peers see the one that was set last. */
   readonly #said = new Map<string, Map<string, NonNullable<Said>>>();
   #isClosed = false;
-  #deleting: string | undefined;
+  /** Its stored spaces by id. Listing those of the node makes a new object for each. */
+  readonly spaces: Map<string, raw.Space>;
   /** The last call that adds, renames or removes a space. */
   #turn: Promise<unknown> = Promise.resolve();
 
@@ -112,9 +115,10 @@ export class Store implements Home {
     readonly network: Network | undefined,
     private readonly reach: Reaching | undefined,
   ) {
+    this.spaces = byId(node);
     this.watch({ space: (it) => network?.host(it.id()), news: () => {} });
     network?.onRefusal(() => {
-      for (const space of this.spaces) for (const told of this.#told) told.news(space.id());
+      for (const id of this.spaces.keys()) for (const told of this.#told) told.news(id);
     });
     // Background work, above all dialling, needs the whole module.
     later(() => this.#isClosed || this.node.wake());
@@ -128,11 +132,6 @@ export class Store implements Home {
     return this.#isClosed;
   }
 
-  /** Its spaces, without one that is being deleted. */
-  get spaces(): raw.Space[] {
-    return this.node.spaces().filter((space) => space.id() !== this.#deleting);
-  }
-
   get isDurable(): boolean {
     return this.storage !== undefined;
   }
@@ -143,7 +142,7 @@ export class Store implements Home {
 
   watch(told: Told): void {
     this.#told.add(told);
-    for (const space of this.node.spaces()) told.space(space);
+    for (const space of this.spaces.values()) told.space(space);
   }
 
   async create(name: string, isClosed: boolean): Promise<raw.Space> {
@@ -182,8 +181,8 @@ export class Store implements Home {
       if (!force && standing(space).unsynced > 0) {
         throw new RejoinError("ONLY_HERE", `${space.name()} has changes that no other device is known to hold: sync first, or pass { force: true }`);
       }
-      this.#deleting = id;
-      await this.node.forget(space).finally(() => (this.#deleting = undefined));
+      this.spaces.delete(id);
+      await this.node.forget(space);
       this.#said.delete(id);
     });
     await this.storage?.forgotten;
@@ -191,7 +190,7 @@ export class Store implements Home {
 
   /** A space by its id. */
   space(id: string): raw.Space {
-    const space = this.node.spaces().find((here) => here.id() === id);
+    const space = this.spaces.get(id);
     if (space === undefined) throw new RejoinError("UNKNOWN_SPACE", "this space is not on this device any more: join it again with a ticket");
     return space;
   }
@@ -242,6 +241,7 @@ export class Store implements Home {
     try {
       if (isThere) await this.node.close();
     } finally {
+      this.spaces.clear();
       // Storage first: other tabs wait for it, and the network module may still be loading.
       await this.storage?.close();
       await this.network?.close();
@@ -272,15 +272,16 @@ export class Store implements Home {
 
   /** Creates or joins a space, and reports it to the watchers once it is stored. */
   async #add(begin: () => Promise<raw.Space>): Promise<raw.Space> {
-    const before = this.node.spaces().map((space) => space.id());
     const space = await begin();
+    const id = space.id();
     try {
-      await this.storage?.factsKept(space.id());
+      await this.storage?.factsKept(id);
     } catch (error) {
       // Otherwise a retry would fail because the name is taken.
-      if (!before.includes(space.id())) await succeeds(whole().then(() => this.node.forget(space)));
+      if (!this.spaces.has(id)) await succeeds(whole().then(() => this.node.forget(space)));
       throw error;
     }
+    this.spaces.set(id, space);
     for (const told of this.#told) told.space(space);
     return space;
   }
@@ -341,10 +342,11 @@ const sizeOf = (records: Uint8Array[]): number => records.reduce((sum, record) =
 
 /** Replaces each journal with an image, if the journal has grown to twice the image's size. */
 async function compact(node: raw.Node, storage: Storage): Promise<void> {
+  const spaces = byId(node);
   for (const [id, records, facts] of storage.kept.splice(0)) {
     const before = sizeOf(records);
     const last = Number(new TextDecoder().decode(facts.find(([name]) => name === IMAGE)?.[1]));
-    const space = node.spaces().find((here) => here.id() === id);
+    const space = spaces.get(id);
     if (space === undefined || before < SHORT || before < 2 * last) continue;
     // If the module cannot be loaded now, the journals stay as they are.
     if (!(await succeeds(whole()))) return;

@@ -142,13 +142,13 @@ export class Owner {
     if (guest.peer !== undefined) return;
     guest.peer = peer;
     this.#awaitEnd(guest);
-    const there = new Set(this.store.spaces.map((space) => space.id()));
+    const there = this.store.spaces;
     for (const id of spaces) if (there.has(id)) guest.spaces.set(id, Promise.resolve());
-    await Promise.all(this.store.spaces.map((space) => this.#give(guest, space)));
+    await Promise.all([...there.values()].map((space) => this.#give(guest, space)));
     if (this.#guests.get(guest.id) !== guest) return;
     this.store.links.add(peer, (message) => guest.wire.send({ kind: "carry", message }), { tab: true });
     guest.wire.send({ kind: "linked", lacks: spaces.filter((id) => !guest.spaces.has(id)) });
-    for (const space of this.store.spaces) this.#tell(space, [guest]);
+    for (const space of there.values()) this.#tell(space, [guest]);
   }
 
   /** Dismisses a tab when its lock is released, so also after a crash. */
@@ -172,7 +172,7 @@ export class Owner {
     await space.settled().catch(() => {});
     if (this.#resigned) return;
     // It may have been deleted during the wait.
-    if (!this.store.spaces.some((here) => here.id() === id)) return void guest.spaces.delete(id);
+    if (!this.store.spaces.has(id)) return void guest.spaces.delete(id);
     guest.wire.send({ kind: "space", kept: [id, space.image(), space.facts()] });
   }
 
@@ -236,7 +236,7 @@ export class Owner {
   }
 
   #tellAll(): void {
-    for (const space of this.store.spaces) if (this.#stale.has(space.id())) this.#tell(space, this.#guests.values());
+    for (const [id, space] of this.store.spaces) if (this.#stale.has(id)) this.#tell(space, this.#guests.values());
     this.#stale.clear();
     setTimeout(() => {
       if (this.#stale.size > 0) this.#tellAll();
@@ -264,6 +264,6 @@ export class Owner {
     if (guest.peer === undefined) return;
     this.store.links.remove(guest.peer);
     // After a resignation the presence stays: the tab sends it to the next owner.
-    if (!this.#resigned) for (const space of this.store.spaces) this.store.say(space, guest.id, undefined);
+    if (!this.#resigned) for (const space of this.store.spaces.values()) this.store.say(space, guest.id, undefined);
   }
 }

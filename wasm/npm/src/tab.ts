@@ -256,9 +256,7 @@ export class Tab implements Home {
         void this.#welcomed(wire, message).catch((error: unknown) => this.#refused(failure(error)));
         break;
       case "space":
-        this.node.takeIn([message.kept]);
-        this.#lacking = this.#lacking.filter((id) => id !== message.kept[0]);
-        this.#spacesChanged();
+        this.#takeIn(message.kept);
         break;
       case "linked":
         this.#link(wire, message.lacks);
@@ -394,12 +392,12 @@ export class Tab implements Home {
       .then(() => (this.#forgetting = undefined));
   }
 
-  #spacesChanged(): void {
-    for (const space of this.node.spaces()) {
-      if (this.#spaces.has(space.id())) continue;
-      this.#spaces.set(space.id(), space);
-      for (const told of this.#told) told.space(space);
-    }
+  #takeIn(kept: raw.KeptSpace): void {
+    const [[id], [space]] = [kept, this.node.takeIn([kept]) as [raw.Space]];
+    this.#lacking = this.#lacking.filter((other) => other !== id);
+    if (this.#spaces.has(id)) return;
+    this.#spaces.set(id, space);
+    for (const told of this.#told) told.space(space);
   }
 
   #standing(id: string, space: raw.Space): Standing {

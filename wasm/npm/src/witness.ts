@@ -43,32 +43,42 @@ function follow(key: string, place: string, store: Store): () => void {
   let soon: ReturnType<typeof setTimeout> | undefined;
   let over = false;
   let writing = Promise.resolve();
+  const spaces: Testimony["spaces"] = {};
+  const [watched, changed] = [new Set<string>(), new Set<string>()];
   const tell = (): void => {
     soon = undefined;
-    if (over || store.isClosed) return;
-    const spaces: Testimony["spaces"] = {};
-    for (const space of store.spaces) {
+    if (over || store.isClosed || changed.size === 0) return;
+    for (const id of changed) {
+      const space = store.spaces.get(id);
       // Also store what peers are known to hold, because a page may end at any time.
-      space.rememberOthers();
-      spaces[space.id()] = [space.name(), standing(space).unsynced];
+      space?.rememberOthers();
+      if (space === undefined) delete spaces[id];
+      else spaces[id] = [space.name(), standing(space).unsynced];
     }
+    changed.clear();
     writing = writing.then(() => write(key, { place, spaces }));
   };
-  const told = (what: unknown): void => {
-    if (what !== "closed") soon ??= setTimeout(tell, SOON);
+  // The spaces of an opening share one write.
+  const news = (id: string): void => {
+    changed.add(id);
+    queueMicrotask(tell);
   };
-  const watched = new Set<string>();
   store.watch({
     space: (space) => {
-      if (watched.has(space.id())) return;
-      watched.add(space.id());
-      space.watch(told);
-      tell();
+      const id = space.id();
+      if (watched.has(id)) return;
+      watched.add(id);
+      space.watch((what: unknown) => {
+        if (what === "closed") return;
+        changed.add(id);
+        soon ??= setTimeout(tell, SOON);
+      });
+      news(id);
     },
-    news: tell,
+    news,
     gone: (id) => {
       watched.delete(id);
-      tell();
+      news(id);
     },
   });
   return () => {
