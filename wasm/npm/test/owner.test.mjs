@@ -14,7 +14,7 @@ test("an owner that has resigned drops its delayed status update", async (t) => 
   let changed;
   t.mock.method(space, "watch", (told) => (changed = told));
   // A closing node lists a closed space for a moment.
-  const closing = { spaces: [space], watch: (told) => told.space(space) };
+  const closing = { spaces: new Map([[space.id(), space]]), watch: (told) => told.space(space) };
   const owner = new Owner("test", { send: () => {} }, closing);
   owner.heard({ kind: "here", to: owner.id, id: "guest" });
   const delayed = t.mock.method(globalThis, "queueMicrotask", () => {});
