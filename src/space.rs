@@ -123,7 +123,7 @@ impl Space {
     /// Returns records that hold the whole space, so that a [host that stores it](crate::Shelf) can compact its
     /// journal.
     ///
-    /// They lack a commit that is on its way. So while the space is written or synced, take the image that
+    /// They lack any commit that is still being stored. So while the space is written or synced, take the image that
     /// [`Journal::compact`](rejoin_net::replica::journal::Journal::compact) offers.
     pub fn image(&self) -> Result<Vec<Vec<u8>>> {
         Ok(self.0.replica.image()?)

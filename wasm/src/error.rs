@@ -22,7 +22,7 @@ pub fn thrown(error: Error) -> JsValue {
 pub fn described(error: &Error) -> JsValue {
     let advice = match error {
         Error::Unusable { .. } => {
-            ". If no update of the app reads it, pass its id from db.unusable to db.delete(id, { force: true }), and join again"
+            ". Update the app. If that does not help, call db.delete(id, { force: true }) with its id from db.unusable"
         }
         _ => "",
     };

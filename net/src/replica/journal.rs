@@ -13,7 +13,7 @@ pub trait Journal: Send + Sync {
     /// Makes a record durable, after all earlier ones. An error means that none of it was stored.
     fn append(&self, record: Vec<u8>) -> BoxFuture<'static, Result<(), StoreError>>;
 
-    /// Offers to shorten the journal. It is called before most appends, when no earlier record is on its way.
+    /// Offers to shorten the journal. It is called before most appends, when no earlier append is pending.
     ///
     /// `image` returns records that can replace all earlier ones, and takes time in proportion to the space. Replace them
     /// atomically, and before the next record. If that fails, keep the old ones.

@@ -137,7 +137,7 @@ async function writeWhole(folder: string, name: string, bytes: Uint8Array): Prom
     await file.writeFile(bytes);
     await file.sync();
   } catch (error) {
-    // On a full disk, the rest would take the room of later writes.
+    // On a full disk, the partial file would leave no room for later writes.
     await rm(beside, { force: true });
     throw error;
   } finally {
@@ -261,7 +261,7 @@ class Folder implements Storage {
     try {
       await file.appendFile(bytes);
       await file.datasync();
-      // The file may be new, or renamed by a compaction that did not get to sync the folder.
+      // The file may be new, or a compaction may have renamed it and then failed to sync the folder.
       if (isNew) await syncFolder(this.path);
     } catch (error) {
       // Remove the partial entry, which would corrupt the journal. A failed sync may have dropped earlier writes, so after one

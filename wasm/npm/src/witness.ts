@@ -58,7 +58,7 @@ function follow(key: string, place: string, store: Store): () => void {
     changed.clear();
     writing = writing.then(() => write(key, { place, spaces }));
   };
-  // The spaces of an opening share one write.
+  // The microtask lets all spaces share one write when the database opens.
   const news = (id: string): void => {
     changed.add(id);
     queueMicrotask(tell);

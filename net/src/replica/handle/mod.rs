@@ -323,7 +323,7 @@ impl Replica {
     }
 
     /// Returns records that hold the durable state of a space in memory, as its [`journal`](crate::replica::journal) does.
-    /// They lack a commit that is on its way.
+    /// They lack any commit that is still being stored.
     pub fn image(&self) -> Result<Vec<Vec<u8>>, StoreError> {
         self.shared.state().image()
     }
