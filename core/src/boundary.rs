@@ -270,6 +270,7 @@ pub struct Config {
     /// uses more disk.
     pub log_bytes: u64,
     /// Payload bytes in one frame of a replay or a bulk sync. Larger chunks need fewer frames. Smaller ones lose less on a disconnect.
+    /// A frame holds at least one row or delta.
     pub chunk_bytes: usize,
     /// Limit on the unacknowledged, decompressed bytes of one stream. The receiver also stops accepting more while this many bytes wait for
     /// a commit. A larger window hides longer round trips.
@@ -278,7 +279,7 @@ pub struct Config {
     pub early_bytes: usize,
     /// How committed deltas are pushed to connected peers.
     pub push: Push,
-    /// Milliseconds between hellos on a live stream whose two ends have changed since they last agreed.
+    /// Milliseconds between hellos on a live stream whose two ends have changed since they last agreed. Less than 10 counts as 10.
     pub anti_entropy_ms: u64,
     /// Milliseconds between the expiry of a row and its removal. A longer delay tolerates slower clocks.
     pub sweep_after_ms: u64,

@@ -56,6 +56,8 @@ impl<S: Store> Engine<S> {
         store: S,
         seed: [u8; 32],
     ) -> Result<Self, OpenError> {
+        // With no pause between hellos, the engine would send them in an endless loop.
+        let config = Config { anti_entropy_ms: config.anti_entropy_ms.max(10), ..config };
         let mut space = Space::open(&config, identity, store, seed, &Counters)?;
         if !config.space.is_closed() {
             space.recover_side_records()?;

@@ -170,6 +170,34 @@ fn two_engines_meet_and_agree() {
     }
 }
 
+/// Regression: a sync never ended, because each chunk was full before its first row.
+#[test]
+fn a_chunk_size_of_zero_still_carries_rows() {
+    for log_bytes in [0, 1 << 20] {
+        let (mut pair, mut frames) = (apart(log_bytes), 0);
+        pair.engines[0].config.chunk_bytes = 0;
+        pair.meet(1, |_, _| {
+            frames += 1;
+            assert!(frames < 100, "the sync does not end");
+        });
+        pair.check_same();
+    }
+}
+
+/// Regression: the next hello was due at once, so the engine queued hellos until memory ran out.
+#[test]
+fn a_period_of_zero_leaves_a_pause_between_hellos() {
+    let config = Config { anti_entropy_ms: 0, ..Config::new(SpaceId([7; 32])) };
+    let eager = Engine::open(config, Box::new(Ed25519::from_seed([2; 32])), MemoryStore::new(), [2; 32]);
+    let mut pair = apart(1 << 20);
+    pair.engines[1] = eager.unwrap();
+    assert!(pair.engines[1].config.anti_entropy_ms > 1, "the next step would not return");
+    pair.connect(1);
+    assert_eq!(pair.wire.len(), 1, "only the first hello");
+    pair.carry(1, |_, _| {});
+    pair.check_same();
+}
+
 /// Syncs like a page. Returns the number of steps that only verified signatures.
 fn meet_in_steps(pair: &mut Pair, mut tamper: impl FnMut(&mut Message)) -> usize {
     let (session, mut steps) = (SessionId(1), 0);

@@ -309,7 +309,7 @@ struct ChunkBuilder {
 
 impl ChunkBuilder {
     fn is_full(&self, max_bytes: usize) -> bool {
-        self.bytes >= max_bytes.min(FRAME_BYTES / 2)
+        self.bytes >= max_bytes.clamp(1, FRAME_BYTES / 2)
             || self.entries.len() + self.staged.len() + self.live.len() >= CHUNK_ENTRIES
     }
 }
