@@ -8,6 +8,7 @@
  * byte for its kind, and its content.
  */
 import { createHash, randomBytes } from "node:crypto";
+import { createReadStream } from "node:fs";
 import { chmod, constants, type FileHandle, mkdir, open, readFile, readdir, realpath, rename, rm, stat } from "node:fs/promises";
 import { join, resolve } from "node:path";
 
@@ -117,6 +118,14 @@ function read(found: Buffer[]): { records: Uint8Array[]; facts: Map<string, Uint
   return { records, facts };
 }
 
+/** Reads a journal. Release 0.1.0 let one grow beyond the 2 GiB that `readFile` takes. */
+function readJournal(path: string): Promise<Buffer> {
+  return readFile(path).catch(async (error: { code?: string }) => {
+    if (error.code !== "ERR_FS_FILE_TOO_LARGE") throw error;
+    return Buffer.concat((await createReadStream(path, { highWaterMark: 1 << 24 }).toArray()) as Buffer[]);
+  });
+}
+
 async function syncFolder(path: string): Promise<void> {
   // Windows refuses to sync a folder.
   if (process.platform === "win32") return;
@@ -209,7 +218,7 @@ class Folder implements Storage {
   replace(space: string, records: Uint8Array[]): Promise<void> {
     return this.#queue(space, async () => {
       const name = space + ENDING;
-      const { found } = entries(await readFile(join(this.path, name)), name);
+      const { found } = entries(await readJournal(join(this.path, name)), name);
       const bytes = Buffer.concat([...records.map((record) => entry(RECORD, record)), together([...read(found).facts])]);
       await this.#files.get(space)?.close();
       this.#files.delete(space);
@@ -338,7 +347,7 @@ export async function openFolder(folder: string, acceptKey = false): Promise<Sto
     for (const name of (await readdir(path)).sort()) {
       const id = name.slice(0, -ENDING.length);
       if (!name.endsWith(ENDING) || !/^[0-9a-f]{64}$/.test(id)) continue;
-      const bytes = await readFile(join(path, name));
+      const bytes = await readJournal(join(path, name));
       const { found, end } = entries(bytes, join(path, name));
       if (end < bytes.length) {
         const file = await open(join(path, name), "r+");

@@ -171,7 +171,14 @@ function mockFat(t) {
   const real = fs.stat;
   let ino = 0n;
   t.mock.method(fs, "stat", async (...all) => Object.assign(await real(...all), { ino: ++ino, dev: ino }));
-  for (const name of ["link", "chmod"]) t.mock.method(fs, name, () => Promise.reject(Object.assign(new Error(name), { code: "EPERM" })));
+  for (const name of ["link", "chmod"]) t.mock.method(fs, name, () => failure("EPERM"));
+  useMocks(t);
+}
+
+const failure = (code) => Promise.reject(Object.assign(new Error(code), { code }));
+
+/** Shows the mocks of `fs` to the package, until the test ends. */
+function useMocks(t) {
   syncBuiltinESMExports();
   t.after(() => {
     t.mock.restoreAll();
@@ -197,4 +204,60 @@ test("on FAT one process gets the folder, the id stays, and a copy gets another 
   assert.equal(new Set(places.slice(1)).size, 1);
   assert.notEqual(places[0], places[1]);
   assert.equal((await readdir(path)).filter((name) => name.startsWith("lock")).length, 1);
+});
+
+/** Calls `change` with each file or folder that the package opens. */
+function onOpen(t, change) {
+  const real = fs.open;
+  t.mock.method(fs, "open", async (path, ...more) => {
+    const file = await real(path, ...more);
+    change(file, path);
+    return file;
+  });
+  useMocks(t);
+}
+
+async function records(path) {
+  const storage = await openFolder(path);
+  await storage.close();
+  return storage.kept[0][1].map(String);
+}
+
+// Regression: release 0.1.0 compacted a journal only in `open`, which failed once the journal had 2 GiB.
+test("a journal that is too large for readFile opens and can be replaced", async (t) => {
+  const [path, real] = [await folder(t), fs.readFile];
+  const storage = await openFolder(path);
+  t.mock.method(fs, "readFile", (file, ...more) => (file.endsWith(".journal") ? failure("ERR_FS_FILE_TOO_LARGE") : real(file, ...more)));
+  useMocks(t);
+  await storage.append(SPACE, Buffer.from("one"));
+  await storage.replace(SPACE, [Buffer.from("image")]);
+  await storage.close();
+  assert.deepEqual(await records(path), ["image"]);
+});
+
+test("a compaction on a full disk leaves no file behind, and the journal goes on", async (t) => {
+  const path = await folder(t);
+  const storage = await openFolder(path);
+  await storage.append(SPACE, Buffer.from("one"));
+  onOpen(t, (file, name) => name.endsWith(".new") && (file.writeFile = () => failure("ENOSPC")));
+  await assert.rejects(storage.replace(SPACE, [Buffer.from("image")]), { code: "ENOSPC" });
+  assert.deepEqual((await readdir(path)).filter((name) => name.endsWith(".new")), []);
+  await storage.append(SPACE, Buffer.from("two"));
+  await storage.close();
+  assert.deepEqual(await records(path), ["one", "two"]);
+});
+
+// Otherwise a power cut could bring the old journal back, without the changes that were awaited since.
+test("an append syncs the folder if a compaction has failed to", async (t) => {
+  const path = await folder(t);
+  const storage = await openFolder(path);
+  await storage.append(SPACE, Buffer.from("one"));
+  let syncs = 0;
+  onOpen(t, (file, name) => name === path && (file.sync = async () => ((syncs += 1) === 1 ? failure("EIO") : undefined)));
+  await assert.rejects(storage.replace(SPACE, [Buffer.from("image")]), { code: "EIO" });
+  await storage.append(SPACE, Buffer.from("two"));
+  await storage.append(SPACE, Buffer.from("three"));
+  assert.equal(syncs, 2);
+  await storage.close();
+  assert.deepEqual(await records(path), ["image", "two", "three"]);
 });
