@@ -10,15 +10,33 @@ pub(crate) use futures::future::LocalBoxFuture as BoxFuture;
 #[cfg(target_family = "wasm")]
 use n0_future as runtime;
 pub(crate) use runtime::task::{JoinHandle, spawn};
+pub use runtime::time::Instant;
 #[cfg(target_family = "wasm")]
 pub use runtime::time::SystemTime;
 pub(crate) use runtime::time::sleep_until;
-pub use runtime::time::{Instant, sleep, timeout};
+#[cfg(not(target_family = "wasm"))]
+pub use runtime::time::{sleep, timeout};
 #[cfg(not(target_family = "wasm"))]
 use tokio as runtime;
 use tokio::sync::{mpsc, oneshot};
 
 pub use crate::clock::wall_ms;
+
+/// The longest delay of a timer in JavaScript, almost 25 days. A longer one wraps around, and may fire at once.
+#[cfg(target_family = "wasm")]
+const LONGEST: std::time::Duration = std::time::Duration::from_millis(i32::MAX as u64);
+
+/// Waits for a time, almost 25 days at most.
+#[cfg(target_family = "wasm")]
+pub fn sleep(time: std::time::Duration) -> runtime::time::Sleep {
+    runtime::time::sleep(time.min(LONGEST))
+}
+
+/// Gives a future a time to finish, almost 25 days at most.
+#[cfg(target_family = "wasm")]
+pub fn timeout<F: IntoFuture>(time: std::time::Duration, work: F) -> runtime::time::Timeout<F::IntoFuture> {
+    runtime::time::timeout(time.min(LONGEST), work)
+}
 
 /// A background task that is aborted when this handle is dropped.
 #[must_use = "it ends when this is dropped"]

@@ -228,3 +228,8 @@ pub fn count(count: usize) -> JsValue {
 pub const fn whole(number: f64) -> usize {
     number as usize
 }
+
+/// Like [`whole`], for a call that would silently do nothing with 0. It rounds up, and refuses NaN and negative numbers.
+pub fn amount(number: f64, refusal: &str) -> Result<usize> {
+    if number >= 0.0 { Ok(whole(number.ceil())) } else { Err(fail("VALUE", refusal)) }
+}

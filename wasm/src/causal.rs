@@ -8,7 +8,7 @@ use wasm_bindgen::prelude::wasm_bindgen;
 use crate::at;
 use crate::error::{Result, fail, promise, thrown};
 use crate::space::Space;
-use crate::written::time;
+use crate::written::patience;
 
 fn parse(token: &str) -> Result<Token> {
     token.parse().map_err(|_| fail("VALUE", "this is no token: use what `token` gave"))
@@ -34,7 +34,7 @@ impl Space {
     pub fn read_after(&self, token: &str, millis: f64) -> Promise {
         let (space, token) = (self.0.clone(), parse(token));
         promise(async move {
-            space.read_after(&token?, time(millis)?).await.map_err(thrown)?;
+            space.read_after(&token?, patience(millis)?).await.map_err(thrown)?;
             Ok(JsValue::UNDEFINED)
         })
     }

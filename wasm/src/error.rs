@@ -24,6 +24,9 @@ pub fn described(error: &Error) -> JsValue {
         Error::Unusable { .. } => {
             ". Update the app. If that does not help, call db.delete(id, { force: true }) with its id from db.unusable"
         }
+        Error::Closed(_) => ". In JavaScript, that is $.members.invite",
+        Error::NoVoters => ". In JavaScript, declare them with $.setVoters",
+        Error::UndoOff => ". In JavaScript, turn it on with $.keepUndo(100)",
         _ => "",
     };
     fail(code(error), &format!("{error}{advice}"))

@@ -14,7 +14,7 @@ use crate::error::{Result, fail, promise, thrown};
 use crate::node::Node;
 use crate::space::Space;
 use crate::value::array;
-use crate::written::{Written, time};
+use crate::written::{Written, patience, time};
 
 fn device(text: &str) -> Result<DeviceKey> {
     parse_hex(text)
@@ -151,7 +151,7 @@ impl Space {
     pub fn let_in(&self, millis: f64) -> Promise {
         let space = self.0.clone();
         promise(async move {
-            let role = space.let_in(time(millis)?).await.map_err(thrown)?;
+            let role = space.let_in(patience(millis)?).await.map_err(thrown)?;
             Ok(role.to_string().into())
         })
     }

@@ -9,7 +9,7 @@ use crate::at;
 use crate::error::{Result, thrown};
 use crate::space::Space;
 use crate::value::{from_js, to_js};
-use crate::written::time;
+use crate::written::patience;
 
 #[wasm_bindgen]
 impl Space {
@@ -20,7 +20,7 @@ impl Space {
         at::outside(&self.0)?;
         let (presence, value) = (self.0.presence::<Value>(), from_js(value)?);
         let said = match lives {
-            Some(lives) => presence.set_for(&value, time(lives)?),
+            Some(lives) => presence.set_for(&value, patience(lives)?),
             None => presence.set(&value),
         };
         said.map(|()| to_js(&value)).map_err(thrown)

@@ -22,7 +22,7 @@ use crate::set::OrSet;
 use crate::table::Table;
 use crate::text::Text;
 use crate::value::set;
-use crate::written::{Written, time, wanted};
+use crate::written::{Written, patience, wanted};
 
 /// Data that a group of devices shares and syncs.
 #[wasm_bindgen]
@@ -143,11 +143,11 @@ impl Space {
 
     /// Syncs with `others` directly connected devices, so that later reads include everything they held.
     #[wasm_bindgen(js_name = readFrom)]
-    pub fn read_from(&self, others: u32, millis: f64) -> Promise {
+    pub fn read_from(&self, others: f64, millis: f64) -> Promise {
         let space = self.0.clone();
         promise(async move {
-            let others = usize::try_from(others).unwrap_or(usize::MAX);
-            space.read_from(others, time(millis)?).await.map_err(thrown)?;
+            let others = at::amount(others, "readFrom takes a number of devices")?;
+            space.read_from(others, patience(millis)?).await.map_err(thrown)?;
             Ok(JsValue::UNDEFINED)
         })
     }
@@ -259,8 +259,12 @@ impl Space {
     /// Enables undo for the last `limit` local transactions.
     #[wasm_bindgen(js_name = keepUndo)]
     pub fn keep_undo(&self, limit: f64) -> Promise {
-        let (space, limit) = (self.0.clone(), u32::try_from(at::whole(limit)).unwrap_or(u32::MAX));
-        promise(async move { space.keep_undo(limit).await.map_err(thrown).map(|()| JsValue::UNDEFINED) })
+        let space = self.0.clone();
+        promise(async move {
+            let limit = at::amount(limit, "keepUndo takes a number of changes")?;
+            space.keep_undo(u32::try_from(limit).unwrap_or(u32::MAX)).await.map_err(thrown)?;
+            Ok(JsValue::UNDEFINED)
+        })
     }
 
     /// Returns how many transactions can be undone, and how many redone.

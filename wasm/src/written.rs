@@ -53,12 +53,18 @@ impl Written {
 
 /// Parses a quorum and its timeout.
 pub fn wanted(quorum: &str, millis: f64) -> Result<(Quorum, Duration)> {
-    Ok((quorum.parse().map_err(thrown)?, time(millis)?))
+    Ok((quorum.parse().map_err(thrown)?, patience(millis)?))
 }
 
 /// Converts JavaScript milliseconds to a duration.
 pub fn time(millis: f64) -> Result<Duration> {
-    Duration::try_from_secs_f64(millis / 1000.0).map_err(|_| fail("VALUE", "no such time"))
+    Duration::try_from_secs_f64(millis / 1000.0)
+        .map_err(|_| fail("VALUE", "a time is a number of milliseconds from 0 on"))
+}
+
+/// Converts a timeout, which may be Infinity.
+pub fn patience(millis: f64) -> Result<Duration> {
+    Ok(lasting(Some(millis))?.unwrap_or(Duration::MAX))
 }
 
 /// Converts an optional lifetime. No value and Infinity both mean for ever.

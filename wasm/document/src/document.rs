@@ -11,6 +11,7 @@ use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::rows::{self, DocumentRows, Snapshot, Thrown};
+use crate::text::place;
 
 /// An Automerge document. Text positions count UTF-16 units, as JavaScript's strings do.
 #[wasm_bindgen]
@@ -53,8 +54,8 @@ impl Document {
     }
 
     /// Inserts a value into a list, before `index`.
-    pub fn insert(&mut self, list: &str, index: usize, value: &JsValue) -> Result<()> {
-        let value = from_js(value)?;
+    pub fn insert(&mut self, list: &str, index: f64, value: &JsValue) -> Result<()> {
+        let (index, value) = (place(&index.trunc().into())?, from_js(value)?);
         self.write(|loaded, tx| loaded.insert(tx, list, index, &value))
     }
 

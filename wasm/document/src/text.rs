@@ -166,11 +166,11 @@ impl Document {
 }
 
 /// Converts a JavaScript number to a position.
-fn place(number: &JsValue) -> Result<usize> {
+pub fn place(number: &JsValue) -> Result<usize> {
     let number = number.as_f64().unwrap_or(f64::NAN);
     if number.trunc() == number && (0.0..4_294_967_296.0).contains(&number) {
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it was looked at")]
         return Ok(number as usize);
     }
-    Err(fail("DATA", "places in texts are whole numbers from 0 on"))
+    Err(fail("DATA", "a position in a text or a list is a whole number from 0 on"))
 }

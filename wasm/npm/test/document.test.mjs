@@ -36,6 +36,15 @@ test("offline edits of one text merge after the network heals", async (t) => {
   assert.ok(a.body.value.includes(`from a ${FAMILY}. `) && a.body.value.includes("from b 🎈. "), a.body.value);
 });
 
+// Regression: these counted as 0, and inserted at the front.
+test("an index that names no position in a list is an error", async (t) => {
+  const [{ note }] = (await boards(1, t)).boards;
+  await note.set("steps", [1, 2, 3]);
+  for (const index of [undefined, NaN, Infinity, 2 ** 32, -1]) assert.throws(() => note.insert("steps", index, 9), { code: "DATA" });
+  await note.insert("steps", 3 / 2, 9);
+  assert.deepEqual(note.get("steps"), [1, 9, 2, 3]);
+});
+
 test("positions count UTF-16 units, and cannot split a surrogate pair", async (t) => {
   const { boards: all } = await boards(1, t);
   const [{ body }] = all;

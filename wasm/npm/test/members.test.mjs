@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { RejoinError, counter, map } from "rejoin";
+import { counter, map } from "rejoin";
 import { network } from "rejoin/testing";
 
 const schema = { likes: counter(), tasks: map() };
@@ -17,7 +17,7 @@ test("a closed space admits invited devices until they are removed", async (t) =
   const [ada, bo, cy] = net.dbs;
   const board = await ada.create(schema, { name: "board", closed: true });
   assert.equal(board.$.members.role, "admin");
-  await assert.rejects(board.$.ticket(), RejoinError);
+  await assert.rejects(board.$.ticket(), { code: "MEMBERS", message: /members\.invite/ });
   await board.likes.add();
 
   const ticket = await board.$.members.invite("write", { within: 60_000 });

@@ -272,7 +272,7 @@ test("a majority counts voters, and readFrom syncs before a read", async (t) => 
   const { net, boards: all } = await boards(3, t);
   const [a, , c] = all;
   await net.settle(all);
-  await assert.rejects(a.likes.add(1).confirmed("majority"), { code: "NO_VOTERS" });
+  await assert.rejects(a.likes.add(1).confirmed("majority"), { code: "NO_VOTERS", message: /setVoters/ });
   const ids = net.dbs.map((db) => db.id);
   assert.throws(() => a.$.setVoters(["ada"]), { code: "VALUE" });
   await a.$.setVoters(ids);
@@ -286,6 +286,37 @@ test("a majority counts voters, and readFrom syncs before a read", async (t) => 
   net.heal(1, 2);
   await c.$.readFrom(1);
   assert.equal(c.likes.value, 3);
+});
+
+// Regression: the timer of a timeout above 2^31 ms wrapped around and fired at once, and Infinity was an error.
+test("a very long timeout waits", async (t) => {
+  const { net, boards: all } = await boards(2, t);
+  const [a, b] = all;
+  await net.settle(all);
+  net.cut(0, 1);
+  await b.likes.add();
+  const waits = [30 * 86_400_000, 2 ** 32, Infinity].flatMap((timeout) => [
+    a.likes.add().confirmed(1, { timeout }),
+    a.$.readFrom(1, { timeout }),
+    a.$.readAfter(b.$.token, { timeout }),
+  ]);
+  await assert.rejects(Promise.race([...waits, a.$.readFrom(1, { timeout: 50 })]), { message: /after 0 s/ });
+  net.heal(0, 1);
+  await Promise.all(waits);
+});
+
+// Regression: these counted as 0, so readFrom succeeded without a peer, and keepUndo dropped the history.
+test("readFrom and keepUndo refuse what is no amount", async (t) => {
+  const [a] = (await boards(1, t)).boards;
+  assert.throws(() => a.$.undo(), { code: "UNDO_OFF", message: /keepUndo/ });
+  await a.$.keepUndo(5);
+  await a.likes.add();
+  for (const wrong of [undefined, NaN, -1, "majority"]) {
+    await assert.rejects(a.$.readFrom(wrong, { timeout: 1 }), { code: "VALUE" });
+    await assert.rejects(a.$.keepUndo(wrong), { code: "VALUE" });
+  }
+  for (const others of [0.5, 2 ** 32, Infinity]) await assert.rejects(a.$.readFrom(others, { timeout: 1 }), { code: "NOT_READ" });
+  assert.equal(a.$.undo(), true);
 });
 
 test("tokens record seen changes and compare by causal order", async (t) => {
