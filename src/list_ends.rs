@@ -12,7 +12,7 @@ use rejoin_net::replica::Storage;
 /// A shorter list is read whole. Its space then needs no log of changed rows.
 const LONG: usize = 64;
 /// The most lists that are remembered.
-const LISTS: usize = 1024;
+const LISTS: usize = if cfg!(test) { 4 } else { 1024 };
 
 #[derive(Default)]
 pub(crate) struct ListEnds(Mutex<BTreeMap<Object, ListEnd>>);
@@ -78,6 +78,21 @@ mod tests {
         pushed.await?;
         assert_eq!(board.0.list_ends.all()[view.object()].items(), LONG + 5);
         assert_eq!(list.values()?[LONG + 1..], [1000, 1001, 1002, 1003, 1004, 1005]);
+        node.close().await
+    }
+
+    #[tokio::test]
+    async fn few_lists_are_remembered_and_a_forgotten_one_still_grows_at_its_end() -> Result<()> {
+        let node = Node::memory_builder().offline(true).open().await?;
+        let board = node.create("board").await?;
+        let lists: Vec<_> = (0..=LISTS).map(|number| board.list::<usize>(&format!("list{number}"))).collect();
+        for number in 0..LONG + 2 {
+            lists.iter().try_for_each(|list| list.push(number).detach().map(drop))?;
+            assert!(board.0.list_ends.all().len() <= LISTS);
+        }
+        for list in lists {
+            assert_eq!(list.values()?, Vec::from_iter(0..LONG + 2));
+        }
         node.close().await
     }
 }

@@ -60,6 +60,18 @@ fn rebalancing_makes_room_and_keeps_the_order() {
     assert_eq!(a.len(), 603);
 }
 
+/// Each new author makes the last position longer, until a push has to rebalance.
+#[test]
+fn pushes_of_many_authors_at_a_known_end_keep_their_order() {
+    let (mut list, mut end) = (list(0), ListEnd::default());
+    for author in 1..=200_u8 {
+        list = list.fork(ReplicaId::from_u128(author.into()));
+        list.write(|view, rows| view.push_at(rows, &mut end, None, &Value::Int(author.into()))).unwrap();
+    }
+    assert_eq!(texts(&list), (1..=200).map(Value::Int).collect::<Vec<_>>());
+    assert!(list.rows().iter().count() > 200, "the test must cause a rebalance");
+}
+
 properties! {
     /// Unmoved items keep their relative order in every state of every replica, and each insertion lands at its index.
     fn items_keep_their_order(steps: Vec<(u8, u8, u8)>) -> bool {
