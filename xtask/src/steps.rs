@@ -86,7 +86,7 @@ fn test(top: &Path) -> Result<(), String> {
 
 fn format(top: &Path) -> Result<(), String> {
     run(top, "cargo fmt --all --check")?;
-    let others = ["xtask", "fuzz", "benches"];
+    let others = ["xtask", "wasm/bind", "fuzz", "benches"];
     others
         .iter()
         .try_for_each(|name| run(top, &format!("cargo fmt --manifest-path {name}/Cargo.toml --check")))
@@ -112,7 +112,12 @@ fn docs(top: &Path) -> Result<(), String> {
 }
 
 fn xtask(top: &Path) -> Result<(), String> {
-    check(top, "cargo clippy --locked --manifest-path xtask/Cargo.toml --all-targets -- -D warnings")?;
+    for tool in ["xtask", "wasm/bind"] {
+        check(
+            top,
+            &format!("cargo clippy --locked --manifest-path {tool}/Cargo.toml --all-targets -- -D warnings"),
+        )?;
+    }
     check(top, "cargo test --locked --manifest-path xtask/Cargo.toml")
 }
 
