@@ -229,7 +229,7 @@ pub const fn whole(number: f64) -> usize {
     number as usize
 }
 
-/// Like [`whole`], for a call that would silently do nothing with 0. It rounds up, and refuses NaN and negative numbers.
+/// Like [`whole`], but rounds up, and refuses NaN and negative numbers. Use it where a count of 0 would hide a mistake.
 pub fn amount(number: f64, refusal: &str) -> Result<usize> {
     if number >= 0.0 { Ok(whole(number.ceil())) } else { Err(fail("VALUE", refusal)) }
 }

@@ -65,7 +65,7 @@ pub(crate) const ALL: &[Step] = {
         Step { name: "format",    lane: Background, work: format,                 about: "rustfmt" },
         Step { name: "clippy",    lane: Background, work: clippy,                 about: "lints with all features, and builds with none" },
         Step { name: "docs",      lane: Background, work: docs,                   about: "rustdoc without warnings" },
-        Step { name: "xtask",     lane: Background, work: xtask,                  about: "lints and tests of these commands" },
+        Step { name: "xtask",     lane: Background, work: xtask,                  about: "lints and tests of these commands, and lints of `wasm/bind`" },
         Step { name: "simulator", lane: Background, work: simulator,              about: "new schedules for each commit" },
     ]
 };

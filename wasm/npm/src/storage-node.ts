@@ -118,7 +118,7 @@ function read(found: Buffer[]): { records: Uint8Array[]; facts: Map<string, Uint
   return { records, facts };
 }
 
-/** Reads a journal. Release 0.1.0 let one grow beyond the 2 GiB that `readFile` takes. */
+/** Reads a journal. `readFile` refuses files over 2 GiB, and release 0.1.0 could write larger ones. */
 function readJournal(path: string): Promise<Buffer> {
   return readFile(path).catch(async (error: { code?: string }) => {
     if (error.code !== "ERR_FS_FILE_TOO_LARGE") throw error;
