@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use futures::{AsyncReadExt as _, AsyncWriteExt as _};
+use futures::{AsyncRead, AsyncReadExt as _, AsyncWriteExt as _};
 
 use crate::host::timeout;
 use crate::network::Stream;
@@ -27,10 +27,24 @@ impl Notice {
         let _ = stream.close().await;
     }
 
-    pub(super) async fn read(mut stream: Stream) -> Option<Self> {
+    pub(super) async fn read(mut stream: impl AsyncRead + Unpin) -> Option<Self> {
         let mut numbers = [[0; 4]; 2];
         timeout(NOTICE_TIME, stream.read_exact(numbers.as_flattened_mut())).await.ok()?.ok()?;
         let [limit, retry] = numbers.map(u32::from_le_bytes);
         Some(Self { limit, retry: Duration::from_secs(retry.clamp(1, LONGEST_RETRY_SECONDS).into()) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_peer_can_ask_for_a_pause_of_one_second_to_two_minutes() {
+        for (asked, seconds) in [(0, 1), (30, 30), (u32::MAX, 120)] {
+            let bytes = [7, asked].map(u32::to_le_bytes).concat();
+            let notice = Notice::read(&bytes[..]).await.expect("a notice");
+            assert_eq!((notice.limit, notice.retry.as_secs()), (7, seconds));
+        }
     }
 }
