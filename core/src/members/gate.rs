@@ -71,8 +71,10 @@ pub enum Refusal {
     /// The peer violated the protocol.
     #[error("the other device violated the protocol")]
     Misbehaved,
-    /// The member exceeds its limits, and must retry later.
-    #[error("this device exceeds its storage quota or uses too many replica ids: it has to wait")]
+    /// The member exceeds its limits, or its admission could not be stored. It must retry later.
+    #[error(
+        "this device has to wait: it exceeds its storage quota, it uses too many replica ids, or the other device cannot store its admission"
+    )]
     Later,
 }
 
@@ -404,12 +406,14 @@ impl Gate {
             return Err(Refusal::Stranger);
         }
         let is_known = here.members.role(&pass.device).is_some();
-        match invited {
+        let step = match invited {
             Some(invited) if !is_known => return self.let_in(here, &pass, &invited),
+            // It was admitted on an earlier stream, and the record of that may not be stored yet.
+            Some(_) => Step::Welcome,
             // A removed device may have been admitted again, by a record that has not arrived here yet.
-            _ => {}
-        }
-        Ok(vec![Said::Pass { pass: self.pass(here, key), ask: !is_known }.send()])
+            None => Step::Send,
+        };
+        Ok(vec![step(Said::Pass { pass: self.pass(here, key), ask: !is_known }.frame())])
     }
 
     fn let_in(&mut self, here: &mut Here<'_>, pass: &Pass, invited: &Invited) -> Result<Vec<Step>, Refusal> {

@@ -59,8 +59,8 @@ struct Victim {
 /// A connected peer that writes arbitrary bytes to its streams.
 pub(crate) struct Attacker {
     control: Control,
-    own: PeerId,
-    victim: PeerId,
+    pub(crate) own: PeerId,
+    pub(crate) victim: PeerId,
     task: tokio::task::JoinHandle<()>,
 }
 
@@ -491,7 +491,7 @@ async fn strangers_leave_room_for_known_peers() {
     }
 }
 
-async fn read_frame(stream: &mut Stream) -> Vec<u8> {
+pub(crate) async fn read_frame(stream: &mut Stream) -> Vec<u8> {
     let read = async {
         let (mut length, mut shift, mut byte) = (0, 0, [0x80]);
         while byte[0] & 0x80 != 0 {

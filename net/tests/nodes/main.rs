@@ -4,6 +4,7 @@ mod addresses;
 mod bad_links;
 mod calls;
 mod carried;
+mod closed;
 mod costs;
 mod full_mesh;
 mod full_size;
