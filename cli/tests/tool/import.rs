@@ -170,3 +170,67 @@ fn import_accepts_the_export_of_every_kind() {
     }
     serving.stop();
 }
+
+fn changed(home: &Home, line: &str, input: &str) -> Value {
+    home.piped(&format!("--json import {line}"), input).json()["changed"].take()
+}
+
+/// Regression: an element of a set and the value of a register counted as imported, and then expired.
+#[test]
+fn an_imported_row_no_longer_expires_and_is_written_again_only_by_force() {
+    let home = Home::with_space("board");
+    let _serving = home.serve(&[]);
+    for (write, target, input) in [
+        ("set add board/s 1", "board/s", "[1]"),
+        ("register put board/r 1", "board/r", "1"),
+        ("map put board/m k 1", "board/m", r#"{"k":1}"#),
+    ] {
+        home.ask(&format!("{write} --ttl 600"));
+        let counts = ["", "", " --force"].map(|flag| changed(&home, &format!("{target} -{flag}"), input));
+        assert_eq!(counts, [1, 0, 1], "{target}");
+    }
+}
+
+#[test]
+fn an_import_replaces_a_flag_a_stock_and_the_type_of_a_field() {
+    let home = Home::with_space("board");
+    let _serving = home.serve(&[]);
+    for (kind, values) in [("flag", ["true", "false"]), ("bounded-counter", ["9", "4"])] {
+        for value in values {
+            assert_eq!(changed(&home, &format!("board/{kind} - --kind {kind}"), value), 1);
+            assert_eq!(home.ask(&format!("export board/{kind}")).to_string(), value);
+        }
+    }
+    // Two files that were joined, each with its header.
+    let table = "id,n\na,-5\nid,n\nb,1\n";
+    for (flags, count, n) in [("", 2, json!(-5)), (" --force", 2, json!(-5)), (" --text", 2, json!("-5"))] {
+        assert_eq!(changed(&home, &format!("board/t - --kind table --key id{flags}"), table), count);
+        assert_eq!(home.ask("export board/t")[0]["record"]["n"], n);
+    }
+}
+
+/// Regression: the file became a set, without its order, if the cells of its first line were ascending.
+#[test]
+fn lines_of_arrays_become_a_list() {
+    let home = Home::with_space("board");
+    home.piped("import board/rows -", "[3,4]\n[1,2]\n").noted("read as a list");
+    assert_eq!(home.ask("export board/rows"), json!([[3, 4], [1, 2]]));
+}
+
+#[test]
+fn an_input_of_the_wrong_form_is_named() {
+    let home = Home::with_space("board");
+    let space = r#"[{"kind":"counter","path":"c","value":1},{"kind":"kind-99","path":"o","value":1}]"#;
+    for (target, input, words) in [
+        ("board/t - --key id", "id,n\n ,1\n", "the key `id` is empty"),
+        ("board/other -", space, "the export of a whole space"),
+        ("board/d - --kind doc", r#"{"":1}"#, "cannot hold this value"),
+        ("board/v - --kind multi-register", "[]", "cannot hold this value"),
+        ("board/x - --kind text", r#"[{"text":"a","marks":{"":true}}]"#, "the name of a mark"),
+    ] {
+        home.piped(&format!("import {target}"), input).refused(1, words);
+    }
+    home.line("backup board saved").fine();
+    home.line("import board/m saved").refused(1, "use `rejoin restore`");
+    assert_eq!(home.piped("import board -", space).noted("`o` was skipped"), "1\n");
+}

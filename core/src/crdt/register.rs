@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 
 use super::view::view;
 use super::{Standalone, view as rows_of};
-use crate::row::{DataError, Object, ReadRows, WriteRows};
+use crate::row::{DataError, Object, ReadRows, WriteRows, expiry};
 use crate::value::{Value, from_value, to_value};
 
 view!(
@@ -50,7 +50,7 @@ impl LwwRegisterView {
         put(&self.0, rows, &to_value(value).map_err(DataError::from)?)
     }
 
-    /// Replaces the value with one that expires; see [`expiry`](crate::row::expiry()).
+    /// Replaces the value with one that expires; see [`expiry()`].
     pub fn put_for<W: WriteRows>(
         &self,
         rows: &mut W,
@@ -64,6 +64,12 @@ impl LwwRegisterView {
     /// The newest value, if there is any.
     pub fn get<R: ReadRows>(&self, rows: &R) -> Result<Option<Value>, R::Error> {
         Ok(values(&self.0, rows)?.into_iter().next())
+    }
+
+    /// When the newest value expires, in milliseconds since 1970. `None` if there is none or it stays.
+    pub fn expires<R: ReadRows>(&self, rows: &R) -> Result<Option<u64>, R::Error> {
+        let row = rows_of::only_row(&self.0);
+        Ok(rows_of::newest(&rows.entries(&row)?).and_then(|newest| expiry(row.kind(), &newest.payload)))
     }
 
     /// The newest value as typed data. Fails if it is not a `T`; see [`from_value`].

@@ -16,7 +16,7 @@ use core::time::Duration;
 
 use super::view::view;
 use super::{Keys, Standalone, view as rows_of};
-use crate::row::{DataError, Payload, ReadRows, WriteRows};
+use crate::row::{DataError, Payload, ReadRows, WriteRows, expiry};
 use crate::value::{Value, decode_element};
 
 view!(
@@ -33,7 +33,7 @@ impl OrSetView {
         rows_of::put(&self.0, rows, &element.into(), None)
     }
 
-    /// Adds an element with a time to live; see [`expiry`](crate::row::expiry()). After concurrent adds, it stays until the last
+    /// Adds an element with a time to live; see [`expiry()`]. After concurrent adds, it stays until the last
     /// of them has expired.
     pub fn insert_for<W: WriteRows>(
         &self,
@@ -53,6 +53,13 @@ impl OrSetView {
     /// Whether the element is there.
     pub fn contains<R: ReadRows>(&self, rows: &R, element: impl Into<Value>) -> Result<bool, R::Error> {
         Ok(!rows.entries(&rows_of::find_row(&self.0, rows, &element.into())?)?.is_empty())
+    }
+
+    /// When the element expires, in milliseconds since 1970. `None` if it is absent or stays.
+    pub fn expires<R: ReadRows>(&self, rows: &R, element: impl Into<Value>) -> Result<Option<u64>, R::Error> {
+        let row = rows_of::find_row(&self.0, rows, &element.into())?;
+        let ends = rows.entries(&row)?.into_iter().map(|entry| expiry(row.kind(), &entry.payload));
+        Ok(ends.max_by_key(|end| end.unwrap_or(u64::MAX)).flatten())
     }
 
     /// Visits elements in order until the visitor breaks.

@@ -94,7 +94,7 @@ pub(super) fn kind(file: &File, layout: Layout) -> Result<(Kind, Option<String>)
         (Form::Record, _) => return Ok((Kind::TABLE, None)),
         (Form::Job, _) => return Ok((Kind::QUEUE, None)),
         (Form::Pair, _) | (_, Some(b'{')) => return Ok((Kind::LWW_MAP, None)),
-        (_, Some(b'[')) if is_set(&mut json) => Kind::OR_SET,
+        (_, Some(b'[')) if layout == Layout::Whole && is_set(&mut json) => Kind::OR_SET,
         (_, Some(b'[')) => Kind::LIST,
         _ if json.value()?.parse::<i64>().is_ok() => Kind::PN_COUNTER,
         _ => Kind::LWW_REGISTER,

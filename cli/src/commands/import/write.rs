@@ -152,11 +152,13 @@ impl<'a> Writer<'a> {
         match self.kind {
             Kind::OR_SET => {
                 let set = OrSetView::at(path)?;
-                self.unless(set.contains(tx, value.clone())?, || set.insert(tx, value))
+                let stays = set.contains(tx, value.clone())? && set.expires(tx, value.clone())?.is_none();
+                self.unless(stays, || set.insert(tx, value))
             }
             Kind::LWW_REGISTER => {
                 let register = LwwRegisterView::at(path)?;
-                self.unless(register.get(tx)?.as_ref() == Some(&value), || register.put(tx, value))
+                let stays = register.get(tx)?.as_ref() == Some(&value) && register.expires(tx)?.is_none();
+                self.unless(stays, || register.put(tx, value))
             }
             Kind::MV_REGISTER => {
                 let register = MvRegisterView::at(path)?;
