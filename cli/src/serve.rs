@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rejoin::core::engine::Event;
-use rejoin::net::network::address::is_relayed;
+use rejoin::net::network::address::{Transport, is_relayed};
 use rejoin::net::network::{Capacity, Network};
 use rejoin::net::swarm::Certificate;
 use rejoin::{Builder, Incident, Multiaddr, Node, Quarantined, Space, What};
@@ -133,10 +133,7 @@ fn builder(data: &Path, options: &Serve) -> Result<Builder, Failure> {
     let Serve { listen, announce, peer, no_mdns, tls_cert, tls_key, no_relay, connections, .. } = options;
     let every = EVERYWHERE.map(|address| address.parse().expect("an address"));
     let listen = if listen.is_empty() { every.to_vec() } else { listen.clone() };
-    let over_tls = |address: &&Multiaddr| {
-        let text = address.to_string();
-        text.contains("/tls/ws") || text.contains("/wss")
-    };
+    let over_tls = |address: &&Multiaddr| Transport::of(address) == Transport::SecureWebSocket;
     if let (Some(address), None) = (listen.iter().find(over_tls), tls_cert) {
         let words = format!("{address} needs a certificate: --tls-cert FILE and --tls-key FILE");
         return Err(Failure::usage(words));
@@ -362,12 +359,12 @@ async fn announce(node: &Node, listens: &Notify, reader: Reader, mut urls: Vec<V
     loop {
         let now = listening.borrow_and_update().clone();
         for address in now.iter().filter(|address| !told.contains(address)) {
+            let page = Transport::of(address).is_for_pages();
             let address = if is_relayed(address) {
                 address.to_string()
             } else {
                 format!("{address}/p2p/{}", node.id())
             };
-            let page = address.contains("/ws/") || address.contains("/webrtc-direct/");
             reader.tell(&json!({ "event": "listening", "addr": address, "page": page }));
             listens.notify_one();
         }

@@ -9,7 +9,7 @@ use futures::future::join_all;
 use rejoin::core::SpaceId;
 use rejoin::core::id::parse_hex;
 use rejoin::net::keys::{KeyError, random};
-use rejoin::net::network::address::{ip_of, is_relayed};
+use rejoin::net::network::address::{Transport, ip_of, is_relayed};
 use rejoin::{Multiaddr, Node, Role, Space, Ticket};
 
 use crate::directory::{ADDRESSES, Directory, HUBS, Hub, Layout, Options, State, check_copies};
@@ -169,8 +169,9 @@ impl Fleet {
             return Ok(ticket);
         }
         // Pages can dial only WebSocket, and all other devices can too.
-        let best =
-            |hub: Hub| hub.addresses.into_iter().min_by_key(|address| !address.to_string().contains("/ws"));
+        let is_websocket =
+            |it: &Multiaddr| matches!(Transport::of(it), Transport::WebSocket | Transport::SecureWebSocket);
+        let best = |hub: Hub| hub.addresses.into_iter().min_by_key(|address| !is_websocket(address));
         let mut addresses: Vec<_> = self.holders(&ticket.space())?.into_iter().filter_map(best).collect();
         let others =
             ticket.addresses().iter().filter(|other| !addresses.iter().any(|it| it.starts_with(other)));

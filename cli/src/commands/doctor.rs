@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rejoin::core::engine::Event;
 use rejoin::core::limits::CLOCK_AHEAD_MS;
 use rejoin::core::row::ReadRows;
-use rejoin::net::network::address::{is_relayed, peer_of, relay_of};
+use rejoin::net::network::address::{Transport, ip_of, is_relayed, peer_of, relay_of};
 use rejoin::{Author, Error, Multiaddr, Node, Space, What};
 use serde_json::json;
 
@@ -171,27 +171,27 @@ fn latest(space: &Space) -> Result<Vec<(Author, u64)>, Error> {
 
 fn addresses(node: &Node) -> Check {
     let (relayed, own): (Vec<_>, Vec<_>) = node.addresses().into_iter().partition(is_relayed);
-    let all: Vec<String> = own.iter().map(ToString::to_string).collect();
-    if all.is_empty() {
+    if own.is_empty() {
         return Check::fine(
             "addresses",
             "no node is listening; run `rejoin serve` so that other devices can reach this one".into(),
         );
     }
-    let transport = |text: &String| match text {
-        text if text.contains("/tls/ws") => "secure websocket",
-        text if text.contains("/ws") => "websocket",
-        text if text.contains("/webrtc-direct") => "webrtc",
-        text if text.contains("/quic") => "quic",
+    let transports: Vec<Transport> = own.iter().map(Transport::of).collect();
+    let name = |transport: &Transport| match transport {
+        Transport::SecureWebSocket => "secure websocket",
+        Transport::WebSocket => "websocket",
+        Transport::WebRtc => "webrtc",
+        Transport::Quic => "quic",
         _ => "tcp",
     };
-    let mut kinds: Vec<&str> = all.iter().map(transport).collect();
+    let mut kinds: Vec<&str> = transports.iter().map(name).collect();
     kinds.sort_unstable();
     kinds.dedup();
-    let is_local = |text: &String| ["/ip4/127.", "/ip6/::1/"].iter().any(|start| text.starts_with(start));
-    let reach = if all.iter().all(is_local) { ", for this machine only" } else { "" };
-    let pages = match kinds.iter().any(|kind| kind.contains("websocket") || *kind == "webrtc") {
-        true if kinds.contains(&"secure websocket") => "browsers can connect",
+    let is_local = |address| ip_of(address).is_some_and(|ip| ip.is_loopback());
+    let reach = if own.iter().all(is_local) { ", for this machine only" } else { "" };
+    let pages = match transports.iter().any(|transport| transport.is_for_pages()) {
+        true if transports.contains(&Transport::SecureWebSocket) => "browsers can connect",
         true => "browsers can connect from pages served over HTTP",
         false => "browsers cannot connect: `rejoin serve --listen /ip4/0.0.0.0/tcp/7000/ws` allows that",
     };

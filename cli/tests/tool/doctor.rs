@@ -113,3 +113,17 @@ fn a_key_that_two_devices_used_for_different_acts_is_reported() {
     pair.meet();
     is_wrong(ada, "once", "1 act lost in board", "`rejoin lost board`");
 }
+
+/// Regression: `/wss` was not taken for a secure WebSocket, and `serve` did not offer that address to pages.
+#[test]
+fn the_short_form_of_a_secure_websocket_is_recognised() {
+    let (home, tls) = (Home::empty(), concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fixtures/tls"));
+    let [cert, key] = ["cert", "key"].map(|name| format!("{tls}/{name}.pem"));
+    let serving =
+        home.serve(&["--listen", "/ip4/127.0.0.1/tcp/0/wss", "--tls-cert", &cert, "--tls-key", &key]);
+    let line = serving.process.line().expect("it listens there too");
+    assert!(line.contains("/wss/p2p/") && line.contains(r#""page":true"#), "{line}");
+    let found = said(&home, "addresses").0["found"].take().to_string();
+    assert!(found.contains("secure websocket") && found.contains("for this machine only"), "{found}");
+    serving.stop();
+}

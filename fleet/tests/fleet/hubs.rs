@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rejoin::core::SpaceId;
 use rejoin::net::network::calls::Protocol;
-use rejoin::{Node, Role};
+use rejoin::{Node, Role, Ticket};
 use rejoin_fleet::{Error, Fleet, Options, Timing};
 
 use crate::support::{Device, Hub, Hubs, PATIENCE, put, quick, rows, runtime, wait_for};
@@ -282,4 +282,39 @@ fn an_empty_copy_that_was_handed_over_counts_after_a_crash() {
     drop(awake);
     hubs.0[1].start();
     assert!(hubs[1].fleet().has_data(&hubs[1].node().space_by_id(&id).expect("a copy")));
+}
+
+/// Regression: a host name that starts with `ws` was taken for a WebSocket address, which pages need.
+#[test]
+fn a_ticket_names_the_websocket_address_of_a_holder() {
+    let (hubs, space) = (Hubs::new(1, &[4], quick()), SpaceId([1; 32]));
+    let addresses = ["/dns4/ws1.invalid/tcp/1", "/dns4/ws1.invalid/tcp/2/wss"];
+    let addresses = Vec::from(addresses.map(|address| address.parse().expect("an address")));
+    let (fleet, options) = (hubs[0].fleet(), Options { addresses: addresses.clone(), ..Options::default() });
+    hubs[0].wait(fleet.change(&hubs.entry(0), options)).expect("changed");
+    let ticket = fleet.name_holders(Ticket::new(space, "board", [])).expect("a ticket");
+    assert!(ticket.addresses()[0].starts_with(&addresses[1]), "{:?}", ticket.addresses());
+}
+
+#[test]
+fn wrong_settings_and_the_ticket_of_another_space_are_refused() {
+    let (hubs, other) = (Hubs::new(1, &[4], quick()), Hub::new(quick()));
+    let (fleet, hub, none) = (hubs[0].fleet(), hubs.entry(0), Options::default);
+    let http = |http: &str| Options { http: Some(http.into()), ..none() };
+    for (options, words) in [
+        (Options { name: Some(String::new()), ..none() }, "no name or zone"),
+        (Options { addresses: vec![hubs[0].address.clone(); 5], ..none() }, "at most 4 addresses"),
+        (http(":80"), "HOST:PORT"),
+        (http("user@host:80"), "HOST:PORT"),
+    ] {
+        let error = hubs[0].wait(fleet.change(&hub, options)).expect_err(words).to_string();
+        assert!(error.contains(words), "{error}");
+    }
+    let key = hub.device.to_string();
+    assert_eq!([8, 7].map(|length| fleet.hub(Some(&key[..length])).is_ok()), [true, false]);
+
+    let board = hubs[0].wait(hubs[0].node().create_closed("board")).expect("a space");
+    let ticket = hubs[0].wait(board.invite(Role::Admin, PATIENCE)).expect("a ticket");
+    assert!(matches!(other.wait(Fleet::add(other.node(), &ticket, none())), Err(Error::Invalid(_))));
+    assert!(!other.has(&board.id()), "the invitation is not used up");
 }

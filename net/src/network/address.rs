@@ -8,6 +8,41 @@ use multiaddr::Protocol;
 
 use crate::{Multiaddr, PeerId};
 
+/// How an address is dialled.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Transport {
+    /// TCP, or a transport that this version does not know.
+    Tcp,
+    /// QUIC.
+    Quic,
+    /// WebSocket without TLS.
+    WebSocket,
+    /// WebSocket with TLS, written `/tls/ws` or `/wss`.
+    SecureWebSocket,
+    /// WebRTC.
+    WebRtc,
+}
+
+impl Transport {
+    /// Returns the transport of an address. For a relayed address, that is the transport to the relay.
+    pub fn of(address: &Multiaddr) -> Self {
+        let named = |part| match part {
+            Protocol::Tls | Protocol::Wss(_) => Some(Self::SecureWebSocket),
+            Protocol::Ws(_) => Some(Self::WebSocket),
+            Protocol::WebRTCDirect => Some(Self::WebRtc),
+            Protocol::Quic | Protocol::QuicV1 => Some(Self::Quic),
+            _ => None,
+        };
+        address.iter().find_map(named).unwrap_or(Self::Tcp)
+    }
+
+    /// Whether a page in a browser can dial it.
+    pub const fn is_for_pages(self) -> bool {
+        matches!(self, Self::WebSocket | Self::SecureWebSocket | Self::WebRtc)
+    }
+}
+
 /// Whether an address leads through a relay.
 pub fn is_relayed(address: &Multiaddr) -> bool {
     address.iter().any(|part| part == Protocol::P2pCircuit)
