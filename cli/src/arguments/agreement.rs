@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use rejoin::{Multiaddr, PeerId};
 
-use super::values::time;
+use super::values::{peer_id, time};
 
 /// The arguments of `claim`.
 #[derive(Debug, Args)]
@@ -90,6 +90,7 @@ pub(crate) enum Agree {
     /// Remove a hub from the group.
     Remove {
         /// Its id.
+        #[arg(value_parser = peer_id)]
         hub: PeerId,
     },
     /// Let a device make claims.
@@ -109,6 +110,7 @@ pub(crate) enum Agree {
 #[group(required = true, multiple = false)]
 pub(crate) struct Who {
     /// The device's id, which `rejoin init` prints there.
+    #[arg(value_parser = peer_id)]
     pub(crate) device: Option<PeerId>,
     /// Every device that can reach a hub.
     #[arg(long)]

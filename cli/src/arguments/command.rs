@@ -16,7 +16,7 @@ use super::history::{Adopt, Feed, Revoke};
 use super::objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
 use super::table::Table;
 use super::text::Text;
-use super::values::{bytes, relay, time};
+use super::values::{bytes, peer_id, relay, time};
 use crate::observe::Format;
 
 #[derive(Debug, Subcommand)]
@@ -183,6 +183,7 @@ the ids of others.")]
         /// The space's name, or the start of its id.
         space: String,
         /// The ids of the devices. Without ids, the list is printed.
+        #[arg(value_parser = peer_id)]
         peers: Vec<PeerId>,
         /// Remove all voters.
         #[arg(long, conflicts_with = "peers")]

@@ -24,4 +24,4 @@ pub(crate) use fleet::Fleet;
 pub(crate) use global::{Arguments, Receipt, RequestArguments};
 pub(crate) use history::{Adopt, Feed, Revoke};
 pub(crate) use objects::{Bounded, Counter, Doc, Explain, List, Log, Map, Query, Queue, Register, Set};
-pub(crate) use values::{When, kind};
+pub(crate) use values::{When, kind, peer_id};

@@ -8,7 +8,7 @@ use jiff::civil::{DateTime, Time};
 use jiff::{Timestamp, ZonedDateTime};
 use rejoin::core::row::Kind;
 use rejoin::net::network::address::is_relayed;
-use rejoin::{Multiaddr, Token};
+use rejoin::{Multiaddr, PeerId, Token};
 
 /// A number and its unit.
 fn quantity(text: &str, units: &[(&str, u64)]) -> Option<u64> {
@@ -24,6 +24,12 @@ pub(super) fn time(text: &str) -> Result<Duration, String> {
 pub(super) fn bytes(text: &str) -> Result<u64, String> {
     quantity(text, &[("KB", 1000), ("MB", 1_000_000), ("GB", 1_000_000_000)])
         .ok_or_else(|| "write a size such as 500KB, 100MB or 2GB".into())
+}
+
+pub(crate) fn peer_id(text: &str) -> Result<PeerId, String> {
+    // The first twelve characters of an id parse as another id. Whole ids have at least 34 bytes.
+    let whole = text.parse().ok().filter(|id: &PeerId| id.to_bytes().len() >= 34);
+    whole.ok_or_else(|| "it is not the whole id of a device: `rejoin init` prints it there".into())
 }
 
 pub(super) fn token(text: &str) -> Result<Token, String> {

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::authors::{member_at, with_member};
 use super::resolve::{self, awake, target, value};
 use crate::answer::Answer;
-use crate::arguments::Explain;
+use crate::arguments::{Explain, peer_id};
 use crate::failure::Failure;
 
 /// Minimum length of an abbreviated peer id.
@@ -205,7 +205,7 @@ pub(super) fn record(node: &Node, space: &str, answer: &mut Answer<'_>) -> Resul
 /// Resolves a peer from its member name or key, its id, a prefix or suffix of its id, or the short form that `peers`
 /// prints.
 fn named(node: &Node, word: &str) -> Result<PeerId, Failure> {
-    if let Ok(peer) = word.parse() {
+    if let Ok(peer) = peer_id(word) {
         return Ok(peer);
     }
     let mut met = Vec::new();

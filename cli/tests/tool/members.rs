@@ -103,10 +103,13 @@ fn the_feed_dates_revoked_rows_by_their_removal() {
 
 #[test]
 fn a_member_that_left_offline_can_send_its_removal_later() {
-    for (first, rows) in [("leave board", 1), ("revoke board bo", 0)] {
+    for (first, state, rows) in
+        [("leave board", "left it", 1), ("revoke board bo", "ended its membership", 0)]
+    {
         let Pair { ada, bo, serving } = &Pair::closed();
         bo.ask("register put board/r last");
         bo.line(first).noted("leave board --tell ADDRESS");
+        assert!(bo.line("status").fine().contains(state));
         bo.json(&["leave", "board", "--tell", &serving.address]);
         assert_eq!((member(ada, "bo"), &ada.ask("spaces")[0]["rows"]), (Value::Null, &json!(rows)));
     }
@@ -151,4 +154,36 @@ fn output_names_members_and_invitations_can_be_cancelled() {
     let late = Home::empty();
     assert_eq!(late.run(&["join", &ticket, "--within", "0"]).code, 3);
     late.refused(&["sync", "board", &pair.serving.address], 1, "invitation");
+}
+
+/// Regression: the first twelve characters of an id were read as the whole id of another peer.
+#[test]
+fn a_peer_and_an_invitation_are_found_by_a_part_of_their_ids() {
+    let Pair { ada, bo, serving: _serving } = &Pair::closed();
+    let peer = ada.ask("peers")[0].take();
+    let [id, key] = ["peer", "device"].map(|field| peer[field].as_str().expect("a text"));
+    let end = &id[id.len() - 6..];
+    for word in [&id[..12], end, &format!("12D3..{end}"), &key[..4]] {
+        assert_eq!(ada.ask(&format!("diff {word}"))[0]["peer"], id, "{word}");
+    }
+    for word in [&key[..3], "nobody", &format!("0000..{end}")] {
+        ada.line(&format!("diff {word}")).refused(2, "names no known peer");
+    }
+    assert!(ada.line(&format!("voters board {}", &id[..12])).err.contains("not the whole id"));
+    bo.line("diff here").refused(1, "no peer has connected");
+
+    ada.line("ticket board").fine();
+    let invitation = ada.ask("invitations board")[0]["id"].take();
+    let cancel = |part: &str| ada.line(&format!("--json invitations board --cancel {part}"));
+    let invitation = invitation.as_str().expect("an id");
+    for wrong in [&invitation[..7], "00000000"] {
+        cancel(wrong).refused(2, "not an open invitation");
+    }
+    assert_eq!(cancel(&invitation[..8]).json(), json!([]));
+
+    ada.ask("revoke board bo");
+    ada.ask("register put board/r 1");
+    let explained = ada.ask(&format!("explain board/r --peer {id}"));
+    assert_eq!(explained[0]["rows"][0]["live"][0]["peers"][0]["state"], "removed");
+    bo.line("forget board board").noted("still list this device");
 }
