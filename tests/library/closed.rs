@@ -7,7 +7,7 @@ use rejoin::core::members::gate::Refusal;
 use rejoin::{Error, Grant, Node, Role, Space, Ticket};
 use tempfile::TempDir;
 
-use crate::{PATIENCE, equal, folder, until};
+use crate::{PATIENCE, equal, folder, refused, until};
 
 const HOUR: Duration = Duration::from_secs(3600);
 
@@ -29,7 +29,6 @@ fn names(space: &Space) -> Vec<(String, Role)> {
     members.into_iter().map(|member| (member.name, member.role)).collect()
 }
 
-/// Polls until the condition holds.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_members_can_access_a_closed_space() {
     let folder = folder();
@@ -147,5 +146,38 @@ async fn a_device_may_write_as_soon_as_it_has_its_role() -> rejoin::Result<()> {
         net.heal_all();
         writing.await.expect("no panic")?;
     }
+    net.close().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_writer_renames_only_itself_and_a_name_is_one_short_line() -> rejoin::Result<()> {
+    let net = rejoin::testing::network(2).await?;
+    let (boards, [owner, writer]) =
+        (net.create_closed("board").await?, [0, 1].map(|at| net.nodes()[at].device()));
+    let name_of = |device| {
+        let members = boards[0].members().get().expect("known");
+        members.into_iter().find(|member| member.device == device).expect("a member").name
+    };
+    let first_names = [owner, writer].map(name_of);
+    let bad_names = ["", "two\nlines", &"a".repeat(65)];
+    for name in bad_names {
+        refused(boards[1].rename_member(&writer, name).await, "one line of 1 to 64 bytes");
+    }
+    let outcome = boards[1].rename_member(&owner, "Eve").await;
+    assert!(matches!(outcome, Err(Error::Members(Refused::NotAllowed))), "{outcome:?}");
+    // A changed program can write the rows of names directly.
+    let rows = boards[1].map::<String, String>("rejoin/names");
+    rows.put(owner.to_string(), "Eve".into()).await?;
+    for name in bad_names {
+        rows.put(writer.to_string(), name.into()).await?;
+        net.settle(&boards).await?;
+        assert_eq!([owner, writer].map(name_of), first_names);
+    }
+    let mut members = boards[0].members();
+    members.next().await;
+    boards[1].rename_member(&writer, "Bo").await?;
+    let renamed =
+        async { while members.next().await.expect("open").iter().all(|member| member.name != "Bo") {} };
+    tokio::time::timeout(PATIENCE, renamed).await.expect("a watch shows the name");
     net.close().await
 }

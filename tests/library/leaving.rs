@@ -138,3 +138,11 @@ async fn forget_deletes_the_copy_that_a_crashed_purge_has_left() -> rejoin::Resu
     assert_eq!(spaces.read_dir().expect("a folder").count(), 0);
     Ok(())
 }
+
+#[tokio::test]
+async fn leaving_needs_a_disk_and_resigning_a_closed_space() -> rejoin::Result<()> {
+    let (node, board) = crate::alone().await?;
+    assert!(matches!(node.leave(&board).await, Err(Error::InMemory)));
+    assert!(matches!(node.resign(&board, &dead(0)).await, Err(Error::NotClosed(_))));
+    board.counter("likes").add(1).await
+}

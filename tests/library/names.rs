@@ -24,8 +24,8 @@ async fn a_path_segment_never_selects_another_users_space() -> Result<()> {
         assert!(!format!("{error} {error:?}").contains("alice"), "{error}");
     }
     #[expect(deprecated, reason = "released programs rely on it")]
-    let by_prefix = node.space(&id[..8])?;
-    assert_eq!(by_prefix.id(), alice.id());
+    let (by_prefix, too_short) = (node.space(&id[..8])?, node.space(&id[..7]));
+    assert_eq!((by_prefix.id(), too_short.is_err()), (alice.id(), true));
     assert_ne!(node.space_or_create(&id).await?.id(), alice.id());
     assert_eq!(node.space_by_id(&alice.id())?.name(), "alice");
     Ok(())

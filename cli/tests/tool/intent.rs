@@ -172,3 +172,11 @@ fn deleted_rows_come_back_from_a_backup_on_all_devices() {
         ("newer\n".into(), log)
     );
 }
+
+#[test]
+fn a_space_is_not_deleted_or_merged_by_a_slip() {
+    let home = Home::with_space("board");
+    home.line("forget board bored").refused(2, "name it twice");
+    home.line("merge board board").refused(2, "two different spaces");
+    assert_eq!(home.ask("spaces")[0]["name"], "board");
+}

@@ -338,6 +338,7 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::network::pipe::UNREAD_BYTES;
 
     struct Discard;
 
@@ -368,5 +369,30 @@ mod tests {
         while !bridge.0.state().unjudged.is_empty() {
             tokio::task::yield_now().await;
         }
+    }
+
+    #[tokio::test]
+    async fn a_peer_cannot_fill_memory_with_long_messages_or_unread_bytes() {
+        let (peer, (_network, bridge)) = (PeerId::random(), Bridge::join(PeerId::random(), Discard));
+        let send = |ours, bytes| {
+            bridge.arrived(peer, &codec::encode(&Message::Data(Name { number: 0, ours }, vec![0; bytes])))
+        };
+        let streams = || bridge.0.state().inlets.len();
+        assert!(send(true, 1).is_err(), "it is not connected");
+        bridge.here(peer, false);
+        assert!(send(true, MESSAGE_BYTES).is_err());
+        send(false, 1).expect("a stream that has ended here");
+        assert_eq!(streams(), 0);
+        send(true, 1).expect("a new stream");
+        assert_eq!(streams(), 1);
+        (0..UNREAD_BYTES / 1024).for_each(|_| send(true, 1024).expect("a message"));
+        assert_eq!(streams(), 0, "no task has read these bytes");
+    }
+
+    #[test]
+    fn only_recent_gossip_is_remembered() {
+        let mut state = State::default();
+        assert!((0..=REMEMBERED).all(|id| state.note(&id.to_le_bytes())));
+        assert_eq!([1_usize, 0].map(|id| state.note(&id.to_le_bytes())), [false, true]);
     }
 }

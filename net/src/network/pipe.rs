@@ -10,7 +10,7 @@ use futures::io::{AsyncRead, AsyncWrite};
 use tokio::sync::mpsc;
 
 /// Maximum unread bytes. With the default window, a peer sends about 1 MiB before it waits for an acknowledgement.
-const UNREAD_BYTES: usize = 4 * 1024 * 1024;
+pub(super) const UNREAD_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum unread messages. A frame with new data is longer than 64 bytes.
 const UNREAD: usize = 16 * 1024;
 /// Maximum bytes that wait for a flush. Longer writes are split into messages of this size.

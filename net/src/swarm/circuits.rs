@@ -101,4 +101,15 @@ mod tests {
         tokio::time::advance(PAUSE).await;
         assert!(ask(&mut circuits, Some(relay)).is_empty() && circuits.0.is_empty());
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_relays_that_the_user_has_not_named_are_limited() {
+        let (address, mut circuits) = ("/memory/1".parse().expect("an address"), Circuits::default());
+        for is_named in [true, false, true] {
+            (0..=MOST).for_each(|_| circuits.offer(PeerId::random(), &address, is_named));
+            assert_eq!(ask(&mut circuits, None).len(), MOST + usize::from(is_named));
+            tokio::time::advance(PAUSE).await;
+            assert_eq!(ask(&mut circuits, None), []);
+        }
+    }
 }

@@ -439,4 +439,24 @@ mod tests {
         }
         assert_eq!(dialer.targets[0].failures, 10);
     }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_full_peer_gets_its_pause_and_a_steady_connection_resets_the_backoff() {
+        let (peer, pause, mut dialer) = (PeerId::random(), Duration::from_secs(40), Dialer::default());
+        let connect = |dialer: &mut Dialer| {
+            dialer.on_dialling(&address(1), connection(1));
+            dialer.on_connected(connection(1), peer);
+        };
+        dialer.keep(address(1));
+        connect(&mut dialer);
+        dialer.on_full(&peer, "full", pause);
+        let full = Kept { address: address(1), connected: false, failures: 1, error: Some("full".into()) };
+        assert_eq!((dialer.kept(|_| false), dialer.take_due(|_| false)), (vec![full], Vec::new()));
+        assert!((pause..=pause * 3 / 2).contains(&(dialer.targets[0].next - Instant::now())));
+        connect(&mut dialer);
+        tokio::time::advance(STEADY).await;
+        dialer.on_lost(&peer);
+        assert_eq!(dialer.targets[0].failures, 0);
+        assert!(dialer.targets[0].next <= Instant::now() + LONGEST_PAUSE);
+    }
 }

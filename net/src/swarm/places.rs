@@ -180,4 +180,23 @@ mod tests {
         assert_eq!(places.admit(late, 1, start + SECOND), Admission::Refused);
         assert_eq!(places.admit(first, 1, start + 2 * SECOND), Admission::Free);
     }
+
+    #[test]
+    fn many_devices_are_asked_to_dial_rarely_and_use_bounded_memory() {
+        let (start, mut places) = (Instant::now(), Places::new(TURN));
+        assert_eq!(places.retry(start), 2 * SECOND);
+        let waiter = || (PeerId::random(), Waiter { since: start, expected_by: start + TURN });
+        places.queue.extend(std::iter::repeat_with(waiter).take(REMEMBERED));
+        assert_eq!(places.retry(start), 60 * SECOND);
+        places.admit(PeerId::random(), 0, start);
+        assert_eq!(places.queue.len(), REMEMBERED);
+        places.holders.extend(places.queue.keys());
+        let [connected, other] = peers();
+        places.admit(other, 0, start + TURN);
+        assert_eq!(places.queue.len(), 1, "the others have stopped dialling");
+
+        places.admit(connected, 2, start + TURN);
+        [connected, other].into_iter().for_each(|peer| places.note_holder(peer));
+        assert_eq!(places.holders, HashSet::from([connected, other]));
+    }
 }

@@ -88,3 +88,14 @@ async fn a_late_answer_is_not_taken_for_that_of_the_next_call() {
     assert!(matches!(late, Err(CallError::NoAnswer(_))), "{late:?}");
     assert_eq!(device.call(hub.local(), ECHO, b"next", PATIENCE).await, Ok(b"next".to_vec()));
 }
+
+#[tokio::test]
+async fn an_answer_that_is_too_large_is_not_sent() {
+    let (hub, address, device) = pair().await;
+    let _serving = hub.serve(ECHO, |_| true, |_, request| async move { request.repeat(2) });
+    let wider = Protocol::new("/test/echo/1", 200_000);
+    let call =
+        async |bytes| device.call_at(&address, wider, &vec![0; bytes], PATIENCE).await.map(|it| it.len());
+    assert_eq!(call(50_000).await, Ok(100_000));
+    assert!(matches!(call(50_001).await, Err(CallError::NoAnswer(_))));
+}

@@ -1,6 +1,6 @@
 //! What the exports look like, and what they keep out.
 
-use rejoin::{Result, spans_to_html, spans_to_markdown};
+use rejoin::{Result, spans_to_html, spans_to_markdown, spans_to_plain};
 use serde_json::json;
 
 use super::{sample, spans};
@@ -54,6 +54,8 @@ fn only_harmless_urls_become_links_and_images() {
         "data:text/html,x",
         "data:image/svg+xml;base64,AA",
         "file:///x",
+        "two\nlines",
+        "",
     ];
     for url in refused {
         let image = json!({ "type": "image", "src": url, "alt": "b" });
@@ -81,4 +83,24 @@ fn html_escapes_text_attributes_and_urls() {
     let heading =
         format!("<a href=\"{safe}\">{safe}</a><img src=\"{safe}\" alt=\"{safe}\" title=\"{safe}\">");
     assert_eq!(spans_to_html(&text), format!("<h6>{heading}</h6>\n<pre><code>{safe}\n</code></pre>\n"));
+}
+
+#[test]
+fn markdown_protects_the_edges_of_links_and_code() {
+    let markdown = |text: &str, marks| spans_to_markdown(&spans(json!([[text, marks]])));
+    for (url, link) in [("a(b", "[x](<a(b>)\n"), ("a b", "[x](<a b>)\n")] {
+        assert_eq!(markdown("x", json!({ "link": url })), link);
+    }
+    for (text, code) in
+        [("a", "`a`\n"), ("`a", "`` `a ``\n"), ("a`", "`` a` ``\n"), ("a]", "<code>a\\]</code>\n")]
+    {
+        assert_eq!(markdown(text, json!({ "code": true })), code);
+    }
+}
+
+#[test]
+fn a_rule_splits_its_line_and_a_break_is_a_new_line() {
+    let around = |kind| spans(json!([["a", {}], ["\u{fffc}", { "embed": { "type": kind } }], ["b", {}]]));
+    assert_eq!(spans_to_markdown(&around("rule")), "a\n\n***\n\nb\n");
+    assert_eq!(["rule", "break"].map(|kind| spans_to_plain(&around(kind))), ["ab", "a\nb"]);
 }

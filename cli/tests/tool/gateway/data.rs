@@ -26,6 +26,10 @@ fn clients_and_commands_see_the_same_data() {
     assert_eq!(client.get("maps/m/17").ok(), json!({ "key": 17, "value": "x" }));
     let status = client.get("status").ok();
     assert_eq!(status["root"], home.ask("spaces")[0]["root"]);
+    for (line, is_change) in [("PUT maps/m/17", false), ("PUT maps/m/17?force=true", true)] {
+        client.send(line, r#""x""#).ok();
+        assert_eq!(client.get("status").ok()["root"] != status["root"], is_change, "{line}");
+    }
 
     client.send("PUT maps/m/brief?ttl=1", "1").ok();
     crate::support::wait_for("the value to expire", || client.get("maps/m/brief").status == 404);
@@ -56,6 +60,7 @@ fn a_wrong_request_names_its_mistake_and_writes_nothing() {
         ("POST counters/m", r#"{"add": 1}"#, 409, "conflict", "`m` is a map"),
         ("POST counters/n", r#"{"add": 1.5}"#, 400, "bad-request", "1.5"),
         ("POST counters/n", "[1]", 400, "bad-request", "object"),
+        ("POST batch", r#"{"counter": "n", "add": 1}"#, 400, "bad-request", "an array of changes"),
         ("POST batch", half, 409, "conflict", "`m` is a map"),
         ("POST batch", r#"[{"map": "m", "putt": 1}]"#, 422, "invalid-data", "`putt`"),
         ("POST batch", r#"[{"bounded": "s", "take": 1}]"#, 409, "conflict", "more than there is"),
@@ -140,6 +145,8 @@ fn an_admin_creates_and_joins_spaces() {
         json!({ "spaces": [{ "name": "theirs" }], "next": null })
     );
     admin.get("/v1/spaces/none/status").problem(404, "no-such-space", "does not have");
+    admin.send("POST /v1/spaces", r#"{"name": "team", "closed": true}"#).json(201);
+    assert_eq!(hub.home.ask("members team")[0]["role"], "admin");
 }
 
 #[test]

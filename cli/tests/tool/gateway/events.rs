@@ -75,7 +75,7 @@ fn only_the_last_event_of_a_snapshot_has_an_id() {
         .each_ref()
         .map(|(id, page)| (page["reset"] == true, changes(page).as_array().map(Vec::len), id.is_empty()));
     assert_eq!(shape, [(true, Some(1024), true), (false, Some(1024), true), (false, Some(0), false)]);
-    for (path, count) in [("feed?under=m", 2048), ("feed", 2049)] {
+    for (path, count) in [("feed?under=m", 2048), ("feed", 2049), ("feed?under=z", 1)] {
         let whole = client.get(path).ok();
         assert_eq!(
             (whole["changes"].as_array().map(Vec::len), &whole["cursor"]),

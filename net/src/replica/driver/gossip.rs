@@ -233,3 +233,19 @@ impl Seen {
         is_new
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_message_is_a_duplicate_until_it_is_old_or_pushed_out() {
+        let (mut seen, (time, most)) = (Seen::default(), REMEMBERED);
+        assert_eq!([seen.insert(b"a"), seen.insert(b"a")], [true, false]);
+        assert_eq!(seen.order.len(), 1);
+        tokio::time::advance(2 * time).await;
+        assert!(seen.insert(b"a"));
+        assert!((0..most).all(|number| seen.insert(&number.to_le_bytes())));
+        assert_eq!((seen.contains(b"a"), seen.hashes.len()), (false, most));
+    }
+}

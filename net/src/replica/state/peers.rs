@@ -155,4 +155,12 @@ mod tests {
         assert!(peers.addresses.contains_key(&friend) && peers.proofs.contains_key(&friend));
         assert_eq!(peers.changed.len(), REMEMBERED + 1, "nor is it kept when they came");
     }
+
+    #[test]
+    fn a_lasting_delay_is_reported_once_for_each_reason() {
+        let (mut peers, peer) = (Peers::default(), PeerId::random());
+        assert!(!peers.delay(peer, DelayReason::Work, Some(Duration::from_millis(1))), "too short");
+        let reasons = [DelayReason::Disk, DelayReason::Disk, DelayReason::Quota];
+        assert_eq!(reasons.map(|why| peers.delay(peer, why, None)), [true, false, true]);
+    }
 }

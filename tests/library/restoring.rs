@@ -1,0 +1,106 @@
+//! What a restore takes from a backup, and when a backup is not replaced.
+
+use rejoin::testing::network;
+use rejoin::{Error, Restore, Result, Run, Value};
+use serde_json::json;
+
+use crate::merging::counts;
+use crate::reopening::offline;
+use crate::{alone, folder};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn rows_come_only_from_the_same_space_and_the_named_path() -> Result<()> {
+    let (home, (node, board)) = (folder(), alone().await?);
+    let (backup, other) = (home.path().join("backup"), node.create("other").await?);
+    let (tasks, tags, notes) = (board.map::<u8, u8>("tasks"), board.set::<u8>("tags"), board.text("notes"));
+    for key in 1..=3 {
+        tasks.put(key, key).await?;
+    }
+    tags.insert(1).await?;
+    notes.set("saved").await?;
+    other.map("tasks").put(9, 9).await?;
+    other.text("foreign").set("other").await?;
+    node.backup_all(&backup, false, |_| {}).await?;
+    tasks.remove(&1).await?;
+    tasks.put(2, 20).await?;
+    tags.clear().await?;
+    notes.set("").await?;
+
+    let (root, missing) = (board.root()?, [1, 0, 0, 0]);
+    let report = board.restore_rows(&backup, None, Run::Preview).await?;
+    assert_eq!(counts(&report), [("notes", missing), ("tags", missing), ("tasks", [1, 0, 1, 1])]);
+    assert_eq!(board.root()?, root);
+    board.restore_rows(&backup, Some("tasks"), Run::Write).await?;
+    assert_eq!((tasks.entries()?, tags.len()?, notes.len()?), (vec![(1, 1), (2, 20), (3, 3)], 0, 0));
+    board.restore_rows(&backup, None, Run::Write).await?;
+    let report = board.restore_rows(&backup, None, Run::Write).await?;
+    assert_eq!(counts(&report), [("notes", [0, 0, 1, 0]), ("tags", [0, 0, 1, 0]), ("tasks", [0, 0, 2, 1])]);
+
+    let outcome = node.create("later").await?.restore_rows(&backup, None, Run::Write).await;
+    assert!(matches!(outcome, Err(Error::NotInBackup { .. })), "{outcome:?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_that_exists_stays_even_if_the_backup_is_newer() -> Result<()> {
+    let (home, net) = (folder(), network(2).await?);
+    let (boards, backup) = (net.create("board").await?, home.path().join("backup"));
+    for (board, value) in boards.iter().zip([1, 2]) {
+        net.settle(&boards).await?;
+        if value == 2 {
+            net.cut_all();
+        }
+        board.register("mark").put(value).await?;
+        board.table::<Value>("tasks").upsert("edited", json!({ "due": value })).await?;
+        board.table::<Value>("tasks").upsert("same", json!({ "due": 0 })).await?;
+    }
+    boards[1].backup(&backup).await?;
+    let root = boards[0].root()?;
+    let report = boards[0].restore_rows(&backup, None, Run::Write).await?;
+    assert_eq!(counts(&report), [("mark", [0, 0, 0, 1]), ("tasks", [0, 0, 1, 1])]);
+    assert_eq!(boards[0].root()?, root);
+    net.close().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_large_space_is_restored_by_a_part_of_its_id_and_only_once() -> Result<()> {
+    let (home, (source, board)) = (folder(), alone().await?);
+    let (backup, id) = (home.path().join("backup"), board.id().to_string());
+    // More than a restore writes in one commit.
+    for key in 0..36 {
+        board.map("large").put(key, "a".repeat(250_000)).await?;
+    }
+    source.create("other").await?;
+    source.backup_all(&backup, false, |_| {}).await?;
+    let node = offline(&home).await?;
+    let restore = async |only: &str| {
+        node.restore(&backup, Restore { only: Some(only.into()), name: None }, |_| {}).await
+    };
+    assert!(matches!(restore(&id[..7]).await, Err(Error::NotInBackup { .. })));
+    let restored = restore(&id[..8]).await?.remove(0).0;
+    assert_eq!((restored.root()?, node.space_ids().len()), (board.root()?, 1));
+    assert!(matches!(restore("board").await, Err(Error::SpaceHere { .. })));
+    restored.verify().await?;
+    node.close().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_kept_if_all_its_rows_are_gone_or_over_half_and_ten() -> Result<()> {
+    for (before, now, is_kept) in
+        [(1, 0, true), (10, 1, false), (11, 1, true), (30, 15, false), (30, 14, true)]
+    {
+        let (home, (node, board)) = (folder(), alone().await?);
+        let (backup, tags) = (home.path().join("backup"), board.set::<u8>("tags"));
+        (0..before).try_for_each(|tag| tags.insert(tag).detach())?;
+        board.backup(&backup).await?;
+        (now..before).try_for_each(|tag| tags.remove(&tag).detach())?;
+        let outcome = node.backup_all(&backup, false, |_| {}).await;
+        assert_eq!(
+            matches!(outcome, Err(Error::BackupShrinks { .. })),
+            is_kept,
+            "{before} to {now}: {outcome:?}"
+        );
+        node.backup_all(&backup, true, |_| {}).await?;
+    }
+    Ok(())
+}
