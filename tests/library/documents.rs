@@ -131,3 +131,16 @@ async fn concurrent_threads_lose_no_document_edit() {
     }
     node.close().await.expect("closed");
 }
+
+#[tokio::test]
+async fn a_seed_leaves_an_existing_value_and_a_path_has_limits() -> rejoin::Result<()> {
+    let (node, board) = crate::alone().await?;
+    let document = board.document("note");
+    document.put("title", &"Mine").await?;
+    document.seed_text("title", "Untitled").await?;
+    assert_eq!(document.get::<String>("title")?.as_deref(), Some("Mine"));
+    for path in ["a\0b".to_owned(), ["a"; 33].join("/")] {
+        crate::refused(document.put(&path, &1).await, "is no path in a document");
+    }
+    node.close().await
+}

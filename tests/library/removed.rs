@@ -70,3 +70,30 @@ async fn a_readmitted_device_syncs_the_writes_it_made_while_removed() {
     net.settle(&boards).await.expect("equal");
     net.close().await.expect("closed");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_adoption_may_be_larger_than_a_transaction() -> rejoin::Result<()> {
+    let net = network(2).await?;
+    let (boards, bo) = (net.create_closed("board").await?, net.nodes()[1].device());
+    let trusted = boards[0].version()?;
+    for part in 0..5 {
+        let written = boards[1].batch(|batch| {
+            (0..1000).for_each(|key| batch.insert(&boards[1].set("many"), part * 1000 + key));
+            batch.put(&boards[1].map("large"), part, "a".repeat(250_000));
+            Ok(())
+        });
+        written.await?;
+    }
+    net.settle(&boards).await?;
+    boards[0].remove_member_as_of(&bo, &trusted).await?;
+    let sizes = || {
+        Ok::<_, rejoin::Error>([
+            boards[0].set::<u32>("many").len()?,
+            boards[0].map::<u32, String>("large").len()?,
+        ])
+    };
+    assert_eq!(sizes()?, [0, 0]);
+    boards[0].adopt(&bo).await?;
+    assert_eq!(sizes()?, [5000, 5]);
+    net.close().await
+}

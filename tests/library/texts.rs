@@ -231,3 +231,14 @@ async fn a_block_formats_only_its_paragraph_and_cursors_keep_their_side() -> Res
     assert!(note.exists()? && note.is_empty()?);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_mark_needs_a_short_name() -> Result<()> {
+    let (node, board) = alone().await?;
+    let text = board.text("note");
+    text.set("word").await?;
+    for name in [String::new(), "a".repeat(257)] {
+        refused(text.mark(0..4, &name, &Value::Bool(true)).await, "1 to 256 bytes");
+    }
+    node.close().await
+}

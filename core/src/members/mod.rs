@@ -428,9 +428,9 @@ impl Members {
                 let sound = genesis.space() == self.space && genesis.is_sound();
                 if sound { Ok(genesis.owner()) } else { Err(Refused::Forged) }
             }
-            Body::Grant { by, role, .. } | Body::Invite { by, role, .. } => {
+            Body::Grant { by, .. } | Body::Invite { by, .. } => {
                 let (signer, own) = self.holder(by).ok_or(Refused::Orphan)?;
-                let allowed = own == Role::Admin && *role <= own && self.chain(by).count() < MEMBER_DEPTH;
+                let allowed = own == Role::Admin && self.chain(by).count() < MEMBER_DEPTH;
                 if allowed { Ok(signer) } else { Err(Refused::NotAllowed) }
             }
             Body::Removal { by, of, ends } => {

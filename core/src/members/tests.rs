@@ -5,7 +5,7 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::gate::{Gate, Here, Refusal, Step, is_of_gate, names, news};
-use super::record::Body;
+use super::record::{Body, Ended};
 use super::{GRANT_BYTES, Members, Record, Refused, Role, called};
 use crate::boundary;
 use crate::id::{DeviceKey, ReplicaId};
@@ -116,6 +116,43 @@ fn changes_without_authority_are_refused() {
     let names: Vec<_> = members.members().into_iter().map(|member| (member.name, member.by)).collect();
     assert_eq!(names[0], ("ada's laptop".into(), None));
     assert_eq!(names.last(), Some(&("di".into(), Some(key(3)))));
+}
+
+/// A changed program skips the checks of `grant` and `remove`, and signs any record.
+#[test]
+fn signed_records_without_authority_are_refused() {
+    let (mut members, [admin, writer, sibling]) = (begun(), [2, 3, 4]);
+    for (number, role) in [(admin, Role::Admin), (writer, Role::Write), (sibling, Role::Admin)] {
+        members.grant(key(number), role, "", &device(OWNER)).expect("the owner may");
+    }
+    members.invite(key(40), Role::Read, HOUR, &device(admin)).expect("an admin may");
+    let of = |number| members.held(&key(number)).next().expect("a grant").0;
+    let is_invitation = |record: &Record| matches!(record.body, Body::Invite { .. });
+    let invitation =
+        members.records().into_iter().find(is_invitation).expect("it is there").id(&members.space());
+    let removal =
+        |by, of, ends: &[_]| Body::Removal { by, of, ends: Ended::new(ends.to_vec()).expect("few") };
+    let forged = [
+        (
+            writer,
+            Body::Grant { by: of(writer), device: key(8), role: Role::Read, name: called(""), number: 0 },
+        ),
+        (writer, Body::Invite { by: of(writer), key: key(41), role: Role::Read, until_ms: HOUR }),
+        (writer, removal(of(writer), invitation, &[])),
+        (admin, removal(of(admin), invitation, &[(ReplicaId::from_u128(1), 1)])),
+        (admin, removal(of(admin), of(sibling), &[])),
+        (admin, removal(of(admin), of(OWNER), &[])),
+        (admin, Body::Quota { by: of(admin), of: invitation, bytes: None, number: 0 }),
+    ];
+    for (signer, body) in forged {
+        let record = Record::sign(&members.space(), body.clone(), &device(signer));
+        assert_eq!(members.clone().insert(record, &device(9)), Err(Refused::NotAllowed), "{body:?}");
+    }
+}
+
+#[test]
+fn a_long_name_is_cut_between_characters() {
+    assert_eq!(called(&"€".repeat(30))[..], *"€".repeat(21).as_bytes());
 }
 
 #[test]

@@ -120,3 +120,19 @@ async fn all_devices_let_the_oldest_record_keep_a_value() -> Result<()> {
     assert_eq!(bo.duplicates("email")?, found);
     pair.net.close().await
 }
+
+#[tokio::test]
+async fn records_may_hold_themselves_and_each_other() -> Result<()> {
+    let (node, board) = alone().await?;
+    let people = board.table::<serde_json::Value>("people");
+    people.holds("boss", &people).await?;
+    people.insert("ada", json!({ "boss": "ada" })).await?;
+    people.insert("bo", json!({ "boss": "ada" })).await?;
+    people.patch("ada", json!({ "boss": "bo" })).await?;
+    assert_eq!(people.get("ada")?, Some(json!({ "boss": "bo" })));
+    refused(people.remove("bo").await, "holds it");
+    people.patch("ada", json!({ "boss": "ada" })).await?;
+    people.remove("bo").await?;
+    people.remove("ada").await?;
+    node.close().await
+}

@@ -123,3 +123,12 @@ async fn a_table_adopts_a_map_and_later_only_what_old_apps_wrote_since() -> Resu
     tasks.insert("t", task("The emptied table stays writable beside the map")).await?;
     node.close().await
 }
+
+#[tokio::test]
+async fn a_step_needs_an_old_and_a_new_field() -> Result<()> {
+    let (node, board) = alone().await?;
+    for (from, to) in [(&[][..], &["new"][..]), (&["old"], &[])] {
+        refused(board.table::<Task>("tasks").step(from, to, |old: u8| old, |new| new), "at least one old");
+    }
+    node.close().await
+}

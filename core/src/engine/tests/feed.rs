@@ -311,3 +311,30 @@ fn a_cursor_round_trips_and_other_text_is_rejected() {
         assert!(bad.parse::<Cursor>().is_err(), "{bad}");
     }
 }
+
+#[test]
+fn a_large_feed_that_is_turned_off_is_deleted_in_several_commits() {
+    let (mut pair, object) = (pair(ALL), Object::new(Kind(200), "t").unwrap());
+    for part in 0..2 {
+        let written = pair.engines[0].write(NOW, |tx| {
+            (0..2100_u16).try_for_each(|row| {
+                tx.put(object.row(&(part * 2100 + row).to_be_bytes()).unwrap(), Payload::default())
+            })
+        });
+        written.unwrap();
+        pair.save();
+    }
+    let records = |pair: &Pair| {
+        let mut count = 0;
+        let mut visit = |_: &[u8], _: &[u8]| {
+            count += 1;
+            ControlFlow::Continue(())
+        };
+        pair.engines[0].space.overlay.store().scan(store::Table::Feed, &[], &mut visit).unwrap();
+        count
+    };
+    assert_eq!(records(&pair), 4200);
+    pair.engines[0].keep_feed(None);
+    pair.save();
+    assert_eq!(records(&pair), 0);
+}

@@ -242,3 +242,35 @@ properties! {
             && stored_signatures_are_valid(&together)
     }
 }
+
+/// The published announcement of a write that is too large for gossip.
+fn announcement(writer: &mut Engine<MemoryStore>) -> Vec<u8> {
+    write(writer, 0, &"a".repeat(2 * crate::limits::GOSSIP_BYTES));
+    let frame = drain(writer).0.remove(0);
+    assert!(matches!(codec::decode(&frame), Ok(Gossip::Announce(_))));
+    frame
+}
+
+#[test]
+fn gossip_of_a_device_without_write_access_is_rejected() {
+    let mut writer = closed::member(1, 1 << 20, &[1]);
+    (writer.met, writer.config.push) = (true, Push::Gossip);
+    write(&mut writer, 1, "value");
+    let frames = [drain(&mut writer).0.remove(0), announcement(&mut writer)];
+    for (writers, verdict) in [(&[2][..], Verdict::Reject), (&[1, 2], Verdict::Relay)] {
+        let mut reader = closed::member(2, 1 << 20, writers);
+        assert_eq!(backlog(&mut reader, &frames).1, [verdict; 2]);
+        assert_eq!(reader.version_vector().is_empty(), verdict == Verdict::Reject);
+    }
+}
+
+#[test]
+fn a_device_cannot_announce_a_head_of_another_device() {
+    let (mut writer, _) = counting_reader();
+    let Ok(Gossip::Announce(mut forged)) = codec::decode(&announcement(&mut writer)) else { unreachable!() };
+    let (liar, head) = (Ed25519::from_seed([1; 32]), forged.head);
+    forged.intro.device = liar.device();
+    forged.head.signature = liar.sign(&signed_head(&writer.space.id, &head.replica, head.seq, &head.chain));
+    let frame = codec::encode(&Gossip::Announce(forged));
+    assert_eq!(backlog(&mut gossiping(Box::new(liar), 1), &[frame]).1, [Verdict::Reject]);
+}

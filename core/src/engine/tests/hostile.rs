@@ -261,3 +261,19 @@ fn deltas_queue_behind_a_slow_disk_until_the_sender_is_disconnected() {
         }
     }
 }
+
+/// A signed head beyond its own would make the device give up its id.
+#[test]
+fn an_unsigned_claim_that_a_device_was_further_is_refused() {
+    let mut pair = apart(1 << 20);
+    pair.meet(1, |_, _| {});
+    let own = pair.engines[0].replica().unwrap();
+    let mut you = YouWere::of(&own, pair.engines[0].space.heads.get(&own).unwrap());
+    you.head.seq += 1;
+    pair.connect(2);
+    pair.carry(2, |_, _| {});
+    let frame = frame::seal(&Message::YouWere(you));
+    pair.engines[0].handle(NOW, Input::Received { session: SessionId(2), frame });
+    pair.save();
+    assert_eq!((&pair.closed[..], pair.engines[0].replica()), (&[(0, Reason::Misbehaved)][..], Some(own)));
+}

@@ -410,3 +410,18 @@ fn a_welcome_is_refused_by_a_device_that_has_no_invitation() {
     assert_eq!(cy.with(|here| from.receive(here, &welcome)), [Step::Refuse(Refusal::Misbehaved)]);
     assert!(cy.members.is_empty());
 }
+
+#[test]
+fn a_stranger_that_answers_is_asked_for_its_chain_only_once() {
+    let mut ada = End::new(OWNER, &begun());
+    // The stranger has a grant from the owner, and withholds it.
+    let mut stranger = End::new(8, &begun());
+    stranger.members.grant(key(8), Role::Read, "", &device(OWNER)).expect("the owner may");
+    let [mut from, mut to] = gates();
+    let pass = answer(&mut stranger, &mut to, &ada.with(|here| from.open(here)));
+    let (ask, empty_chain, who) = ([0xff, 2], [0xff, 3, 0], [0xff, 9]);
+    assert_eq!(answer(&mut ada, &mut from, &pass), ask);
+    for (frame, why) in [(&empty_chain[..], Refusal::Stranger), (&who, Refusal::Misbehaved)] {
+        assert_eq!(ada.with(|here| from.clone().receive(here, frame)), [Step::Refuse(why)]);
+    }
+}
