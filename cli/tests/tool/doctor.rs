@@ -125,5 +125,6 @@ fn the_short_form_of_a_secure_websocket_is_recognised() {
     assert!(line.contains("/wss/p2p/") && line.contains(r#""page":true"#), "{line}");
     let found = said(&home, "addresses").0["found"].take().to_string();
     assert!(found.contains("secure websocket") && found.contains("for this machine only"), "{found}");
+    assert!(found.contains("browsers can connect") && !found.contains("over HTTP"), "{found}");
     serving.stop();
 }

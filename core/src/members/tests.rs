@@ -151,6 +151,13 @@ fn signed_records_without_authority_are_refused() {
 }
 
 #[test]
+fn the_genesis_of_another_space_makes_no_owner() {
+    let mut members = begun();
+    let record = Record::sign(&members.space(), Body::Genesis(Genesis::closed(key(8), [7; 32])), &device(8));
+    assert_eq!((members.insert(record, &device(9)), members.role(&key(8))), (Err(Refused::Forged), None));
+}
+
+#[test]
 fn a_long_name_is_cut_between_characters() {
     assert_eq!(called(&"€".repeat(30))[..], *"€".repeat(21).as_bytes());
 }

@@ -93,6 +93,18 @@ fn a_csv_export_guards_the_wide_signs_of_formulas() {
     assert_eq!(home.line("export board/t --csv").fine(), "key,a,b,c,d\nk,'＝1,'＋1,'－1,'＠A1\n");
 }
 
+/// A spreadsheet would drop the zeros of `007`, and the last digits of a long key.
+#[test]
+fn a_csv_export_guards_text_that_looks_like_a_number_or_a_truth() {
+    let home = Home::with_space("board");
+    let record = json!({ "a": "007", "b": ".5", "c": "1,5", "d": "TRUE", "e": "7up", "f": "inf" });
+    let rows = json!({ "999999999999999": record, "1000000000000000": { "a": 1 } });
+    home.piped("import board/t - --kind table", rows.to_string()).fine();
+    let lines =
+        ["key,a,b,c,d,e,f", "'1000000000000000,1,,,,,", "999999999999999,'007,'.5,\"'1,5\",'TRUE,7up,inf"];
+    assert_eq!(home.line("export board/t --csv").fine().lines().collect::<Vec<_>>(), lines);
+}
+
 #[test]
 fn a_csv_export_has_at_most_the_columns_of_a_spreadsheet() {
     let home = Home::with_space("board");
