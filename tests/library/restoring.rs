@@ -92,8 +92,10 @@ async fn a_backup_is_kept_if_all_its_rows_are_gone_or_over_half_and_ten() -> Res
         let (home, (node, board)) = (folder(), alone().await?);
         let (backup, tags) = (home.path().join("backup"), board.set::<u8>("tags"));
         (0..before).try_for_each(|tag| tags.insert(tag).detach())?;
+        board.saved().await?;
         board.backup(&backup).await?;
         (now..before).try_for_each(|tag| tags.remove(&tag).detach())?;
+        board.saved().await?;
         let outcome = node.backup_all(&backup, false, |_| {}).await;
         assert_eq!(
             matches!(outcome, Err(Error::BackupShrinks { .. })),
