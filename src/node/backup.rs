@@ -7,7 +7,7 @@ use rejoin_core::SpaceId;
 use rejoin_core::image::{About, Fact};
 use rejoin_core::row::{Kind, expiry};
 use rejoin_core::store::StoreError;
-use rejoin_net::backup::{self, Progress, Saved, Subject};
+use rejoin_net::backup::{self, Draft, Progress, Saved, Subject};
 use rejoin_net::store::{FreshStore, OpenOptions};
 
 use super::Node;
@@ -86,21 +86,15 @@ impl Node {
         let (node, path) = (self.for_task(), path.as_ref().to_owned());
         blocking(move || {
             node.unusable().first().map(|(id, _)| node.space_by_id(id)).transpose()?;
-            if !may_shrink {
-                check_shrinking(&path, |id| match node.listed(id) {
-                    Some(listed) if listed.root.is_none() => Ok(node.space_by_id(id)?.status()?.rows),
-                    listed => Ok(listed.map_or(0, |listed| listed.rows)),
-                })?;
-            }
             let mut failed = None;
             let mut subjects = node.each_space().map(|(id, space)| {
                 space
                     .and_then(|space| subject(&space))
                     .map_err(|error| (id, StoreError::Io(failed.insert(error).to_string())))
             });
-            let saved = backup::write_each(&path, &mut subjects, &mut progress);
+            let draft = Draft::write(&path, &mut subjects, &mut progress);
             drop(subjects);
-            failed.map_or_else(|| Ok(saved?), Err)
+            failed.map_or_else(|| put_in_place(draft?, &path, may_shrink), Err)
         })
         .await
     }
@@ -217,13 +211,8 @@ async fn backup(
     let subjects = spaces.iter().map(subject).collect::<Result<Vec<_>>>()?;
     let path = path.to_owned();
     blocking(move || {
-        if !may_shrink {
-            check_shrinking(&path, |id| {
-                let subject = subjects.iter().find(|subject| subject.replica.space() == *id);
-                Ok(subject.map(|subject| subject.replica.moment()).transpose()?.map_or(0, |(_, rows)| rows))
-            })?;
-        }
-        Ok(backup::write(&path, &subjects, &mut progress)?)
+        let draft = Draft::write(&path, &mut subjects.into_iter().map(Ok), &mut progress)?;
+        put_in_place(draft, &path, may_shrink)
     })
     .await
 }
@@ -235,11 +224,17 @@ fn subject(space: &Space) -> Result<Subject> {
     Ok(Subject { replica: space.replica().clone(), facts: facts.collect::<Result<Vec<Fact>>>()? })
 }
 
-/// Fails if the backup at a path holds much more of a space than the new one will.
-fn check_shrinking(path: &Path, new_rows: impl Fn(&SpaceId) -> Result<u64>) -> Result<()> {
-    if !path.is_file() {
-        return Ok(());
+/// Replaces the older backup. The check uses the finished draft, because rows may be deleted while it is written.
+fn put_in_place(draft: Draft, path: &Path, may_shrink: bool) -> Result<Vec<Saved>> {
+    if !may_shrink && path.is_file() {
+        check_shrinking(path, draft.saved())?;
     }
+    Ok(draft.put_in_place()?)
+}
+
+/// Fails if the backup at a path holds much more of a space than the new one.
+fn check_shrinking(path: &Path, new: &[Saved]) -> Result<()> {
+    let new: BTreeMap<_, _> = new.iter().map(|saved| (saved.about.space, saved.contents.rows)).collect();
     let (mut old, mut last) = (BTreeMap::<SpaceId, u64>::new(), None);
     // A damaged backup is compared as far as it can be read.
     let _ = backup::visit_rows(path, &mut |space, key, entries| {
@@ -252,7 +247,7 @@ fn check_shrinking(path: &Path, new_rows: impl Fn(&SpaceId) -> Result<u64>) -> R
         *old.entry(space).or_default() += u64::from(counts);
     });
     for (space, before) in old {
-        let now = new_rows(&space)?;
+        let now = new.get(&space).copied().unwrap_or(0);
         if now * 2 < before && (now == 0 || before - now >= 10) {
             let saved = backup::verify(path, &mut |_| {}).unwrap_or_default();
             let name = saved.iter().find(|saved| saved.about.space == space).map(name_in);

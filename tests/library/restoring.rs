@@ -1,5 +1,6 @@
 //! What a restore takes from a backup, and when a backup is not replaced.
 
+use rejoin::net::backup::Progress;
 use rejoin::testing::network;
 use rejoin::{Error, Restore, Result, Run, Value};
 use serde_json::json;
@@ -104,5 +105,28 @@ async fn a_backup_is_kept_if_all_its_rows_are_gone_or_over_half_and_ten() -> Res
         );
         node.backup_all(&backup, true, |_| {}).await?;
     }
+    Ok(())
+}
+
+/// The check came before the snapshots, so the good backup was replaced.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_backup_is_kept_if_a_space_is_cleared_while_an_earlier_one_is_written() -> Result<()> {
+    let (home, (node, board)) = (folder(), alone().await?);
+    let (backup, spaces) = (home.path().join("backup"), [board, node.create("other").await?]);
+    for space in &spaces {
+        space.set::<u8>("tags").insert(1).await?;
+    }
+    node.backup_all(&backup, false, |_| {}).await?;
+    let before = std::fs::read(&backup).expect("a file");
+    let runtime = tokio::runtime::Handle::current();
+    let clear_the_other = move |progress: Progress| {
+        for space in spaces.iter().filter(|space| space.id() != progress.space) {
+            runtime.block_on(space.set::<u8>("tags").clear().into_future()).expect("it is stored");
+        }
+    };
+    let outcome = node.backup_all(&backup, false, clear_the_other).await;
+    assert!(matches!(outcome, Err(Error::BackupShrinks { before: 1, now: 0, .. })), "{outcome:?}");
+    assert_eq!(std::fs::read(&backup).expect("a file"), before);
+    assert_eq!(std::fs::read_dir(home.path()).expect("a folder").count(), 1, "no draft is left");
     Ok(())
 }

@@ -19,7 +19,7 @@ use thiserror::Error;
 use crate::store::OpenError;
 
 pub use read::{Begun, load, verify, visit_rows};
-pub use write::{Subject, write, write_each};
+pub use write::{Draft, Subject, write};
 
 /// The reason why a backup could not be written or read. Nothing was changed, unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

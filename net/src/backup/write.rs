@@ -39,39 +39,62 @@ pub fn write(
     subjects: &[Subject],
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Vec<Saved>, BackupError> {
-    write_each(path, &mut subjects.iter().cloned().map(Ok), progress)
+    Draft::write(path, &mut subjects.iter().cloned().map(Ok), progress)?.put_in_place()
 }
 
-/// Like [`write()`], but takes each space only when its turn comes. So they need not be open together.
-///
-/// # Errors
-/// Also the first error of `subjects`.
-pub fn write_each(
-    path: &Path,
-    subjects: &mut dyn Iterator<Item = Result<Subject, (SpaceId, StoreError)>>,
-    progress: &mut dyn FnMut(Progress),
-) -> Result<Vec<Saved>, BackupError> {
-    let pending = Pending::begin(path)?;
-    let file = pending.file.try_clone().map_err(|error| pending.failed(&error))?;
-    let mut out = BufWriter::with_capacity(BUFFER, file);
-    // Record errors of the sink, to distinguish a failure of the file from a failure of the space.
-    let mut failed = None;
-    let mut sink = |bytes: &[u8]| {
-        out.write_all(bytes).map_err(|error| {
-            let error = io_error(&error);
-            failed = Some(error.clone());
-            error
-        })
-    };
-    let outcome = image(subjects, &mut sink, progress);
-    if let Some(error) = failed {
-        return Err(BackupError::NotWritten { path: path.to_owned(), error });
+/// A complete backup under its temporary name. Dropping it removes it, and leaves the previous file unchanged.
+#[derive(Debug)]
+pub struct Draft {
+    pending: Pending,
+    saved: Vec<Saved>,
+}
+
+impl Draft {
+    /// Like [`write()`], but does not rename the file. It takes each space only when its turn comes, so they need not be
+    /// open together.
+    ///
+    /// # Errors
+    /// Also the first error of `subjects`.
+    pub fn write(
+        path: &Path,
+        subjects: &mut dyn Iterator<Item = Result<Subject, (SpaceId, StoreError)>>,
+        progress: &mut dyn FnMut(Progress),
+    ) -> Result<Self, BackupError> {
+        let pending = Pending::begin(path)?;
+        let file = pending.file.try_clone().map_err(|error| pending.failed(&error))?;
+        let mut out = BufWriter::with_capacity(BUFFER, file);
+        // Record errors of the sink, to distinguish a failure of the file from a failure of the space.
+        let mut failed = None;
+        let mut sink = |bytes: &[u8]| {
+            out.write_all(bytes).map_err(|error| {
+                let error = io_error(&error);
+                failed = Some(error.clone());
+                error
+            })
+        };
+        let outcome = image(subjects, &mut sink, progress);
+        if let Some(error) = failed {
+            return Err(BackupError::NotWritten { path: path.to_owned(), error });
+        }
+        let saved = outcome.map_err(|(space, error)| BackupError::Space { space, error })?;
+        out.flush().and_then(|()| pending.file.sync_all()).map_err(|error| pending.failed(&error))?;
+        drop(out);
+        Ok(Self { pending, saved })
     }
-    let saved = outcome.map_err(|(space, error)| BackupError::Space { space, error })?;
-    out.flush().and_then(|()| pending.file.sync_all()).map_err(|error| pending.failed(&error))?;
-    drop(out);
-    pending.settle()?;
-    Ok(saved)
+
+    /// Returns a summary of each space.
+    pub fn saved(&self) -> &[Saved] {
+        &self.saved
+    }
+
+    /// Replaces the previous file, and returns a summary of each space.
+    ///
+    /// # Errors
+    /// The file could not be renamed.
+    pub fn put_in_place(self) -> Result<Vec<Saved>, BackupError> {
+        self.pending.settle()?;
+        Ok(self.saved)
+    }
 }
 
 fn image(
@@ -97,6 +120,7 @@ fn image(
 }
 
 /// The temporary file of a backup. It is removed on drop, unless it was renamed.
+#[derive(Debug)]
 struct Pending {
     /// Locked, so that two backups to the same path do not mix their data.
     file: File,
