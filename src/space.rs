@@ -12,7 +12,7 @@ use rejoin_core::store::StoreError;
 use rejoin_core::{Dot, ReplicaId, SpaceId, VersionVector, codec};
 use rejoin_net::Multiaddr;
 use rejoin_net::network::Network;
-use rejoin_net::network::address::is_relayed;
+use rejoin_net::network::address::{Transport, is_loopback, is_relayed};
 use rejoin_net::replica::{News, Replica, Storage};
 
 use crate::announcement::Announcement;
@@ -397,8 +397,6 @@ pub(crate) fn elsewhere(facts: &Facts) -> Result<VersionVector> {
 /// A ticket has room for only a few. A page can dial only WebSocket, and a network may block some transports. A native node
 /// puts two relayed addresses first, one for devices and one for pages, because only they work from other networks.
 fn listening(network: &Network) -> Vec<Multiaddr> {
-    let kind =
-        |text: &str| ["/ws", "/tcp/", "/quic"].iter().position(|part| text.contains(part)).unwrap_or(3);
     let mut seen = std::collections::BTreeMap::new();
     let mut addresses: Vec<_> = network
         .listening()
@@ -406,11 +404,15 @@ fn listening(network: &Network) -> Vec<Multiaddr> {
         .iter()
         .cloned()
         .map(|address| {
-            let text = address.to_string();
-            let local = ["/ip4/127.", "/ip6/::1/"].iter().any(|start| text.starts_with(start));
-            let kind = match kind(&text) {
-                kind if cfg!(not(target_family = "wasm")) && is_relayed(&address) => usize::from(kind == 0),
-                kind => kind + 2,
+            let local = is_loopback(&address);
+            let kind = match Transport::of(&address) {
+                way if cfg!(not(target_family = "wasm")) && is_relayed(&address) => {
+                    usize::from(way.is_websocket())
+                }
+                way if way.is_websocket() => 2,
+                Transport::Tcp => 3,
+                Transport::Quic => 4,
+                _ => 5,
             };
             let before: &mut usize = seen.entry((local, kind)).or_default();
             *before += 1;

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use rejoin::core::engine::Event;
-use rejoin::net::network::address::{Transport, is_relayed};
+use rejoin::net::network::address::{Transport, is_loopback, is_relayed};
 use rejoin::net::network::{Capacity, Network};
 use rejoin::net::swarm::Certificate;
 use rejoin::{Builder, Incident, Multiaddr, Node, Quarantined, Space, What};
@@ -221,9 +221,9 @@ fn in_words(event: &Value) -> String {
     match text("event") {
         "listening" => {
             let who = if event["page"] == true { "Browsers" } else { "Devices" };
-            let is_near = ["/ip4/127.", "/ip6/::1/"].iter().any(|near| text("addr").starts_with(near));
-            let place = if is_near { " on this machine" } else { "" };
-            let way = if text("addr").contains("/p2p-circuit") { " through a relay" } else { "" };
+            let address = text("addr").parse().unwrap_or_else(|_| Multiaddr::empty());
+            let place = if is_loopback(&address) { " on this machine" } else { "" };
+            let way = if is_relayed(&address) { " through a relay" } else { "" };
             format!("{who}{place} reach it{way} at {}", text("addr"))
         }
         "metrics" => format!("Its metrics are at {}", text("addr")),

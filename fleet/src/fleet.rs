@@ -9,7 +9,7 @@ use futures::future::join_all;
 use rejoin::core::SpaceId;
 use rejoin::core::id::parse_hex;
 use rejoin::net::keys::{KeyError, random};
-use rejoin::net::network::address::{Transport, ip_of, is_relayed};
+use rejoin::net::network::address::{Transport, is_loopback, is_relayed};
 use rejoin::{Multiaddr, Node, Role, Space, Ticket};
 
 use crate::directory::{ADDRESSES, Directory, HUBS, Hub, Layout, Options, State, check_copies};
@@ -169,9 +169,7 @@ impl Fleet {
             return Ok(ticket);
         }
         // Pages can dial only WebSocket, and all other devices can too.
-        let is_websocket =
-            |it: &Multiaddr| matches!(Transport::of(it), Transport::WebSocket | Transport::SecureWebSocket);
-        let best = |hub: Hub| hub.addresses.into_iter().min_by_key(|address| !is_websocket(address));
+        let best = |hub: Hub| hub.addresses.into_iter().min_by_key(|it| !Transport::of(it).is_websocket());
         let mut addresses: Vec<_> = self.holders(&ticket.space())?.into_iter().filter_map(best).collect();
         let others =
             ticket.addresses().iter().filter(|other| !addresses.iter().any(|it| it.starts_with(other)));
@@ -346,8 +344,7 @@ fn new_hub(node: &Node, options: Options) -> Result<Hub> {
 /// Fills in the addresses that the node listens on. Loopback and relayed ones count only if there are no others.
 fn with_addresses(node: &Node, mut options: Options) -> Result<Options> {
     if options.addresses.is_empty() {
-        let is_near =
-            |address: &Multiaddr| is_relayed(address) || ip_of(address).is_some_and(|ip| ip.is_loopback());
+        let is_near = |address: &Multiaddr| is_relayed(address) || is_loopback(address);
         let (near, far): (Vec<_>, Vec<_>) = node.addresses().into_iter().partition(is_near);
         options.addresses = if far.is_empty() { near } else { far };
         options.addresses.truncate(ADDRESSES);

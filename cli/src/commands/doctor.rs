@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rejoin::core::engine::Event;
 use rejoin::core::limits::CLOCK_AHEAD_MS;
 use rejoin::core::row::ReadRows;
-use rejoin::net::network::address::{Transport, ip_of, is_relayed, peer_of, relay_of};
+use rejoin::net::network::address::{Transport, is_loopback, is_relayed, peer_of, relay_of};
 use rejoin::{Author, Error, Multiaddr, Node, Space, What};
 use serde_json::json;
 
@@ -188,8 +188,7 @@ fn addresses(node: &Node) -> Check {
     let mut kinds: Vec<&str> = transports.iter().map(name).collect();
     kinds.sort_unstable();
     kinds.dedup();
-    let is_local = |address| ip_of(address).is_some_and(|ip| ip.is_loopback());
-    let reach = if own.iter().all(is_local) { ", for this machine only" } else { "" };
+    let reach = if own.iter().all(is_loopback) { ", for this machine only" } else { "" };
     let pages = match transports.iter().any(|transport| transport.is_for_pages()) {
         true if transports.contains(&Transport::SecureWebSocket) => "browsers can connect",
         true => "browsers can connect from pages served over HTTP",

@@ -37,9 +37,14 @@ impl Transport {
         address.iter().find_map(named).unwrap_or(Self::Tcp)
     }
 
+    /// Whether it is WebSocket, with or without TLS.
+    pub const fn is_websocket(self) -> bool {
+        matches!(self, Self::WebSocket | Self::SecureWebSocket)
+    }
+
     /// Whether a page in a browser can dial it.
     pub const fn is_for_pages(self) -> bool {
-        matches!(self, Self::WebSocket | Self::SecureWebSocket | Self::WebRtc)
+        self.is_websocket() || matches!(self, Self::WebRtc)
     }
 }
 
@@ -68,6 +73,11 @@ pub fn ip_of(address: &Multiaddr) -> Option<IpAddr> {
         Protocol::Ip6(ip) => Some(ip.to_canonical()),
         _ => None,
     }
+}
+
+/// Whether an address begins with a loopback IP address.
+pub fn is_loopback(address: &Multiaddr) -> bool {
+    ip_of(address).is_some_and(|ip| ip.is_loopback())
 }
 
 /// Whether an address begins with a host that devices in other networks can dial. Host names are not resolved.

@@ -4,12 +4,12 @@ use std::error::Error;
 use std::iter::successors;
 
 use libp2p::core::transport::PortUse;
-use libp2p::multiaddr::Protocol;
 use libp2p::swarm::DialError;
 use libp2p::swarm::dial_opts::DialOpts;
 use libp2p::{Multiaddr, PeerId, noise};
 
 use crate::network::Answer;
+use crate::network::address::Transport;
 
 /// Dials start from the listening port, so that peers see the address for hole punching. There are two exceptions.
 ///
@@ -17,8 +17,7 @@ use crate::network::Answer;
 /// * WebSocket dials use a new port, so that they cannot [cross](Awaited::may_have_crossed). Their errors would not show
 ///   a crossing, and they need no hole punching.
 pub(super) fn first_port(address: &Multiaddr) -> PortUse {
-    let is_websocket = || address.iter().any(|part| matches!(part, Protocol::Ws(_) | Protocol::Wss(_)));
-    let is_new = cfg!(windows) || (!cfg!(target_family = "wasm") && is_websocket());
+    let is_new = cfg!(windows) || (!cfg!(target_family = "wasm") && Transport::of(address).is_websocket());
     if is_new { PortUse::New } else { PortUse::Reuse }
 }
 
