@@ -8,6 +8,7 @@ use rejoin_testkit::properties;
 use super::*;
 use crate::crdt::OrSetView;
 use crate::id::ReplicaId;
+use crate::limits::{FRAME_DELTAS, FRAME_REPLICAS};
 use crate::replica::Transaction;
 use crate::row::RowKey;
 use crate::sort;
@@ -306,4 +307,22 @@ fn another_version_is_greeted_and_refused() {
     pair.engines[to].handle(NOW, Input::Received { session: SessionId(1), frame: hello });
     pair.drain(to);
     assert_eq!(pair.closed, [(to, Reason::Incompatible)]);
+}
+
+/// The default frames are far smaller. A host can configure larger ones.
+#[test]
+fn a_frame_is_full_at_the_limits_that_its_receiver_checks() {
+    let mut record = records(&apart(1 << 20).engines[0], 0).remove(0);
+    record.signature = None;
+    for (is_one_author, limit) in [(true, FRAME_DELTAS), (false, FRAME_REPLICAS)] {
+        let mut packer = Packer::new(None);
+        for number in 0..2 * limit as u64 {
+            record.delta.replica = ReplicaId::from_u128(if is_one_author { 0 } else { number.into() });
+            if packer.has_room(0, usize::MAX) && packer.can_name(&record) {
+                packer.push(&LogRecord { size: 0, ..record.clone() }, Previous::Start, None, None);
+            }
+        }
+        let opened = frame::open(&frame::seal(&Message::Deltas(packer.finish())));
+        assert!(matches!(opened, Ok(Message::Deltas(frame)) if frame.deltas.0.len() == limit));
+    }
 }

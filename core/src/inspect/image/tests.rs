@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::vec;
 use alloc::vec::Vec;
 
+use super::frame::Kind as Block;
 use super::*;
 use crate::boundary::{Config, Event, Input, Now, Output, Role, SessionId};
 use crate::clock::Timestamp;
@@ -15,7 +16,7 @@ use crate::identity::{Ed25519, Identity};
 use crate::replica::WriteError;
 use crate::row::{Entry, Kind, Object, Payload, RowKey, WriteRows};
 use crate::sort;
-use crate::store::{Change, Commit, MemoryStore, Store, Table};
+use crate::store::{Change, Commit, MemoryStore, STORE_FORMAT, Store, Table};
 
 const NOW: Now = Now { mono_ms: 1, wall_ms: 1_800_000_000_000 };
 const SPACE: SpaceId = SpaceId([7; 32]);
@@ -213,6 +214,65 @@ fn flipped_bits_and_truncation_are_detected() {
     let mut newer = bytes;
     newer[8] = 9;
     assert_eq!(parts(&newer), Err(ImageError::Newer { found: 9, known: 1 }));
+}
+
+/// Reads an image whose blocks were edited and given valid checksums. Returns why it is refused.
+fn refusal(image: &[u8], edit: impl FnOnce(&mut Vec<(Block, Vec<u8>)>)) -> &'static str {
+    let mut rest = image;
+    let mut source = |buffer: &mut [u8]| {
+        buffer.copy_from_slice(rest.split_off(..buffer.len()).unwrap());
+        Ok(buffer.len())
+    };
+    let mut source = frame::Source::begin(&mut source).unwrap();
+    let next = || source.block().ok().map(|(kind, bytes, _)| (kind, bytes));
+    let mut blocks = core::iter::from_fn(next).take_while(|(kind, _)| *kind != Block::End).collect();
+    edit(&mut blocks);
+    let mut edited = Vec::new();
+    let mut sink = |part: &[u8]| {
+        edited.extend_from_slice(part);
+        Ok(())
+    };
+    let mut writer = frame::Blocks::begin(&mut sink).unwrap();
+    blocks.iter().for_each(|(kind, bytes)| writer.block(*kind, bytes, &mut sink).unwrap());
+    writer.block(Block::End, &codec::encode(&(1_u64, writer.whole())), &mut sink).unwrap();
+    match parts(&edited) {
+        Ok(_) => "accepted",
+        Err(ImageError::Damaged { why, .. }) => why,
+        Err(other) => panic!("{other}"),
+    }
+}
+
+#[test]
+fn an_image_with_valid_checksums_and_wrong_blocks_is_refused() {
+    let image = image(&mut lived()).unwrap();
+    let why = refusal(&image, |blocks| {
+        let kinds: Vec<_> = blocks.iter().map(|(kind, _)| *kind).collect();
+        assert_eq!(kinds, [Block::Space, Block::Heads, Block::Frontier, Block::Entries, Block::Close]);
+    });
+    assert_eq!(why, "accepted");
+    let cases: [(&[usize], &str); 10] = [
+        (&[], "its parts are not those that were written"),
+        (&[1, 2, 3, 4], "its parts are out of order"),
+        (&[0, 1, 3, 2, 4], "its parts are out of order"),
+        (&[0, 1, 2, 3], "its parts are out of order"),
+        (&[0, 1, 1, 2, 3, 4], "its replicas are out of order"),
+        (&[0, 2, 3, 4], "its frontier is not in its vector"),
+        (&[0, 1, 2, 2, 3, 4], "its frontier is not in its vector"),
+        (&[0, 1, 2, 3, 3, 4], "its rows are out of order"),
+        (&[0, 1, 2, 4], "it does not hold what it says"),
+        (&[0, 1, 2, 3, 4, 0], "it holds a space twice"),
+    ];
+    for (order, why) in cases {
+        let reorder = |blocks: &mut Vec<(Block, Vec<u8>)>| {
+            *blocks = order.iter().map(|at| blocks[*at].clone()).collect()
+        };
+        assert_eq!(refusal(&image, reorder), why, "{order:?}");
+    }
+    let newer = refusal(&image, |blocks| {
+        let opening = codec::decode(&blocks[0].1).unwrap();
+        blocks[0].1 = codec::encode(&Opening { format: STORE_FORMAT + 1, ..opening });
+    });
+    assert_eq!(newer, "its records are of a later version: update rejoin");
 }
 
 /// The writes that a fork removed are in no row, so a backup has their only other copy.
