@@ -4,7 +4,7 @@ use js_sys::{Array, Object};
 use rejoin_core::crdt::document::automerge::marks::{ExpandMark, Mark};
 use rejoin_core::crdt::document::automerge::transaction::Transactable;
 use rejoin_core::crdt::document::automerge::{Automerge, Cursor, CursorPosition, ObjId, ObjType, ReadDoc};
-use rejoin_core::crdt::document::{self, Splice, check_place, find_text, plain, splices};
+use rejoin_core::crdt::document::{self, Splice, check_place, find_text, find_text_at, plain, splices};
 use rejoin_core::row::DataError;
 use rejoin_js::value::{from_js, set, text, to_js};
 use rejoin_js::{Result, fail};
@@ -139,6 +139,10 @@ impl Document {
         let from = parse(from)?;
         let doc = self.now()?;
         let Some(text) = find_text(doc, path).map_err(thrown)? else { return Ok(None) };
+        // The steps of one text say nothing about another one that was at its path.
+        if find_text_at(doc, path, &from).ok().flatten().is_some_and(|before| before != text) {
+            return Ok(None);
+        }
         let steps = splices(doc, &text, &from, &document::version(doc));
         let step = |step: Splice| {
             let number = |number: usize| JsValue::from_f64(number as f64);

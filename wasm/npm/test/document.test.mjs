@@ -216,6 +216,31 @@ test("undo and redo affect only local edits", async (t) => {
   assert.deepEqual([a.body.redo(), a.body.undo(), a.body.value], [false, true, "zero one 2 🎈 three"]);
 });
 
+// Regression: the undo was applied to the other text. It failed, or changed letters there.
+test("undo leaves a text alone that has replaced the edited one", async (t) => {
+  const { net, boards: [a, b] } = await boards(2, t);
+  const title = a.note.text("title");
+  await title.set("one");
+  await net.settle([a, b]);
+  b.note.delete("title");
+  await b.note.text("title").set("another");
+  await net.settle([a, b]);
+  assert.deepEqual([title.undo(), title.value], [false, "another"]);
+});
+
+test("undo skips an edit that another device has deleted", async (t) => {
+  const { net, boards: [a, b] } = await boards(2, t);
+  await a.body.set("one");
+  await net.settle([a, b]);
+  await b.body.splice(0, 0, ">");
+  await net.settle([a, b]);
+  await a.body.splice(4, 0, "two");
+  await net.settle([a, b]);
+  await b.body.splice(4, 3);
+  await net.settle([a, b]);
+  assert.deepEqual([a.body.undo(), a.body.value], [true, ">"]);
+});
+
 test("repeated undo and redo restore the text, despite remote edits", async (t) => {
   const { net, boards: all } = await boards(2, t);
   const [a, b] = all;

@@ -64,7 +64,7 @@ use crate::row::{DataError, ReadRows};
 pub use automerge;
 pub use content::{check_place, find_text, plain, scalar, text, value};
 pub use loaded::Loaded;
-pub use typing::{length_at, splices_since};
+pub use typing::{find_text_at, length_at, splices_since};
 pub use version::{Edit, Splice, Version, at, history, splices, version};
 
 view!(

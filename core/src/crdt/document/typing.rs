@@ -124,8 +124,8 @@ pub(super) fn splice_text(tx: &mut Transaction<'_>, text: &ObjId, step: &Splice)
     Ok(tx.splice_text(text, at, delete, &step.insert)?)
 }
 
-/// The text that a path led to at a version.
-fn find_text_at(doc: &Automerge, path: &str, version: &Version) -> Result<Option<ObjId>, DataError> {
+/// The text that a path led to at a version. Fails if the version is unknown.
+pub fn find_text_at(doc: &Automerge, path: &str, version: &Version) -> Result<Option<ObjId>, DataError> {
     check_known(doc, version)?;
     let (mut kind, mut at) = (ObjType::Map, ROOT);
     for name in content::names(path)? {
