@@ -10,7 +10,7 @@ import { mapOf, showEntry, type Entry } from "./rows/large-map.js";
 import type { Range } from "./rows/range.js";
 import { TableQuery, names, type FieldName, type Selection, type SortField } from "./table-query.js";
 import { updated } from "./update.js";
-import { copy, equal, type Value } from "./values.js";
+import { copy, equal, isPlain, type Value } from "./values.js";
 
 /** Converts between old fields and the new fields that replace them. Both functions must give equal results on every device. */
 export interface Step<T> {
@@ -96,8 +96,8 @@ export class Table<T, K extends string | number = string> extends Collection<raw
   update(key: K, change: (record: T) => T | void): Commit<boolean> {
     const old = this.get(key) as Record<string, unknown> | undefined;
     const next = old && (updated(copy(old) as T, (record) => change(record) ?? record) as Record<string, unknown>);
-    if (typeof next !== typeof old || Array.isArray(next) || typeof next?.["then"] === "function") {
-      throw new RejoinError("VALUE", "the function of `update` must return a record or nothing, and cannot be async");
+    if (next !== undefined && (typeof next !== "object" || !isPlain(next))) {
+      throw new RejoinError("VALUE", "the function of `update` must return a plain object or nothing, and cannot be async");
     }
     const changed = Object.keys({ ...old, ...next }).filter((name) => !equal(old?.[name], next?.[name]));
     return this.wrote(this.#patch(key, Object.fromEntries(changed.map((name) => [name, next?.[name]])), false, {}), old !== undefined);

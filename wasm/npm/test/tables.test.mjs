@@ -57,6 +57,8 @@ test("wrong records and wrong queries say what is wrong", async (t) => {
   await a.tasks.insert("t1", { due: 1 });
   for (const record of [5, [1], null, undefined]) refused(() => a.tasks.insert("t2", record), "VALUE", /plain object|undefined/);
   refused(() => a.tasks.update("t1", async (task) => task), "VALUE", /cannot be async/);
+  // Regression: the date counted as a record without fields, so all fields were removed.
+  refused(() => a.tasks.update("t1", (task) => (task.due = new Date())), "VALUE", /plain object or nothing/);
   refused(() => a.tasks.patch("t1", {}, { at: "tags" }), "VALUE", /list of field names/);
   refused(() => a.tasks.query({ order: ["due"] }), "VALUE", /no `order`/);
   refused(() => a.tasks.query({ where: { due: { lt: 5 } } }), "VALUE", /`lt` is not a valid test of `due`/);
