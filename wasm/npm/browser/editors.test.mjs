@@ -80,5 +80,16 @@ test("editors in two browsers", async (t) => {
       await press(ada, "y", 25);
       for (const page of pages) await shows(page, `🎈 ${composed}`);
     });
+
+    await t.test(`${kind}: a selection shows until its editor ends`, async () => {
+      await bo.evaluate("widget.select(3, 6)");
+      await until(ada, `[...document.querySelectorAll("span[style*=background-color]")].some((it) => it.textContent === "Ada")`);
+      await bo.evaluate("widget.end()");
+      await until(ada, `document.querySelector(".rejoin-caret") === null`);
+      await ada.keyboard.type("!");
+      await until(bo, "board.body.value.includes('!')");
+      assert.deepEqual(await bo.evaluate(`[widget.text().includes("!"), document.querySelector(".rejoin-caret")]`), [false, null]);
+      await ada.evaluate("widget.end()");
+    });
   }
 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { launch, page as open, profile, serve } from "./harness.mjs";
+import { launch, page as open, profile, serve, until } from "./harness.mjs";
 
 async function start(t, ...kinds) {
   const server = await serve();
@@ -77,6 +77,19 @@ test("undo in TipTap keeps working after another user has split and formatted th
     return all.map(({ editor }) => editor.getHTML());
   });
   assert.deepEqual(html, Array(2).fill("<h1><strong>a</strong></h1><p><strong>b</strong></p>"));
+});
+
+// Regression: adding a plugin restarts the binding, which dropped the user's edits until it had shown the text again.
+test("a plugin that is added, as by a menu, loses no edit and no composition", async (t) => {
+  const page = await start(t, "tiptap");
+  const add = "all[0].editor.registerPlugin(new rejoin.Plugin({}))";
+  await page.evaluate(`all[0].select(0); ${add}; ${add}; all[0].type("a")`);
+  const keys = await page.createCDPSession();
+  await keys.send("Input.imeSetComposition", { text: "にほ", selectionStart: 2, selectionEnd: 2 });
+  await page.evaluate(`void ${add}`);
+  await keys.send("Input.insertText", { text: "日本" });
+  await until(page, "!all[0].view.composing");
+  assert.deepEqual(await page.evaluate("settle().then(() => [all[0].text(), boards[1].body.value])"), ["a日本\n", "a日本\n"]);
 });
 
 test("opening a text writes nothing, and an edit that cannot be written is removed", async (t) => {

@@ -9,7 +9,7 @@ import { keymap } from "@tiptap/pm/keymap";
 import { Schema } from "prosemirror-model";
 import { schema as basic } from "prosemirror-schema-basic";
 import { addListNodes } from "prosemirror-schema-list";
-import { EditorState, TextSelection } from "prosemirror-state";
+import { EditorState, Plugin, TextSelection } from "prosemirror-state";
 import { EditorView } from "prosemirror-view";
 
 import { codemirror } from "../dist/codemirror.js";
@@ -24,6 +24,7 @@ import { random } from "../scripts/random.mjs";
 const rich = (view) => ({
   view,
   element: view.dom,
+  end: () => view.destroy(),
   text: () => `${view.state.doc.textBetween(0, view.state.doc.content.size, "\n", "\ufffc")}\n`,
   caret: () => offsetAt(view.state.doc, view.state.selection.head),
   select(from, to = from) {
@@ -38,8 +39,8 @@ const widgets = {
   textarea(body, options) {
     const element = document.body.appendChild(document.createElement("textarea"));
     element.style.cssText = "width: 500px; height: 200px; padding: 20px";
-    bindTextarea(body, element, options);
     return {
+      end: bindTextarea(body, element, options),
       element,
       text: () => element.value,
       caret: () => element.selectionEnd,
@@ -51,6 +52,7 @@ const widgets = {
     return {
       view,
       element: view.contentDOM,
+      end: () => view.destroy(),
       text: () => view.state.doc.toString(),
       caret: () => view.state.selection.main.head,
       select: (anchor, head) => (view.focus(), view.dispatch({ selection: { anchor, head } })),
@@ -66,8 +68,8 @@ const widgets = {
   tiptap(body, options) {
     const element = document.body.appendChild(document.createElement("div"));
     const editor = new Editor({ element, extensions: [StarterKit, Image, tiptap(body, options)] });
-    return { ...rich(editor.view), editor };
+    return { ...rich(editor.view), editor, end: () => editor.destroy() };
   },
 };
 
-globalThis.rejoin = { network, open, random, schema: { body: text() }, widgets };
+globalThis.rejoin = { Plugin, network, open, random, schema: { body: text() }, widgets };

@@ -5,7 +5,7 @@
  */
 import { Fragment, type Node, type NodeType } from "prosemirror-model";
 
-import { OBJECT, type Run } from "./flat.js";
+import { flatten, OBJECT, textOf, type Run } from "./flat.js";
 import { containersOf, fields, type Container, type Vocabulary } from "./vocabulary.js";
 
 interface Line {
@@ -97,4 +97,27 @@ export function build(runs: readonly Run[], vocabulary: Vocabulary): Node[] {
     });
 
   return blocks(linesOf(runs), 0);
+}
+
+/** Adapts blocks to a schema that limits its top level, for example to one that begins with a heading, or has one paragraph. */
+export function fit(blocks: readonly Node[], vocabulary: Vocabulary): Fragment {
+  const { schema } = vocabulary;
+  const inside = (block: Node, type: NodeType): readonly Node[] => {
+    if (block.isTextblock && holds(type, block.children)) return block.children;
+    const text = textOf(flatten([block], vocabulary)).slice(0, -1);
+    return text === "" ? [] : [schema.text(text)];
+  };
+  const fitted: Node[] = [];
+  let match = schema.topNodeType.contentMatch;
+  for (let block of blocks) {
+    const [type, last] = [match.matchType(block.type) === null ? match.defaultType : block.type, fitted.at(-1)];
+    if (type === null && last?.isTextblock) {
+      fitted[fitted.length - 1] = last.copy(last.content.append(Fragment.from([schema.text("\n"), ...inside(block, last.type)])));
+      continue;
+    }
+    if (type !== block.type && type?.isTextblock) block = type.create(null, inside(block, type));
+    fitted.push(block);
+    match = match.matchType(block.type) ?? match;
+  }
+  return Fragment.from(fitted).append(match.fillBefore(Fragment.empty, true) ?? Fragment.empty);
 }

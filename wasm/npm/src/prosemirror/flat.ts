@@ -12,6 +12,8 @@ export interface Run {
   readonly marks: Marks;
 }
 
+export const textOf = (runs: readonly Run[]): string => runs.map(({ text }) => text).join("");
+
 const lengths = new WeakMap<Node, number>();
 
 /** The length of a node in the flat text. A block without text, such as a rule, is an object on its own line. */

@@ -36,10 +36,17 @@ function keepSelection(tr: Transaction, { doc, selection }: EditorState, edits: 
   if (!kept.eq(tr.selection)) tr.setSelection(kept);
 }
 
+/**
+ * The editors of bindings that have just ended, by the document that each matches. ProseMirror ends all bindings and starts new ones
+ * when a plugin is added, such as a menu. A new editor would drop the user's edits until it has shown the text.
+ */
+type Left = Map<Node, TextEditor>;
+
 class Binding implements PluginView {
   readonly #editor: TextEditor;
   readonly #vocabulary: Vocabulary;
   readonly #carets: Carets | undefined;
+  readonly #stop: () => void;
   /** The document that matches the editor's text. Without one, the next look builds the whole document. */
   #doc: Node | undefined;
   #haveCaretsMoved = false;
@@ -49,12 +56,14 @@ class Binding implements PluginView {
   constructor(
     private readonly view: EditorView,
     private readonly key: PluginKey,
+    private readonly left: Left,
     text: Text,
     user: User | undefined,
   ) {
     this.#vocabulary = new Vocabulary(view.state.schema);
-    this.#editor = text.units("utf16").editor();
-    this.#editor.onChange(() => this.#told());
+    this.#editor = left.get(view.state.doc) ?? text.units("utf16").editor();
+    if (left.delete(view.state.doc)) this.#doc = view.state.doc;
+    this.#stop = this.#editor.onChange(() => this.#told());
     if (user !== undefined) {
       const selection = () => {
         const { doc, selection } = view.state;
@@ -65,6 +74,7 @@ class Binding implements PluginView {
         this.#told();
       });
       for (const name of ["focus", "blur"]) view.dom.addEventListener(name, this.#moved);
+      this.#moved();
     }
     // A view accepts no dispatch while it is being created.
     queueMicrotask(() => this.#told());
@@ -89,7 +99,11 @@ class Binding implements PluginView {
     this.#pause.end();
     for (const name of ["focus", "blur"]) this.view.dom.removeEventListener(name, this.#moved);
     this.#carets?.end();
-    this.#editor.close();
+    this.#stop();
+    const [doc, editor] = [this.#doc, this.#editor];
+    if (doc === undefined) return editor.close();
+    this.left.set(doc, editor);
+    queueMicrotask(() => this.left.get(doc) === editor && this.left.delete(doc) && editor.close());
   }
 
   readonly #moved = (): void => this.#carets?.moved();
@@ -130,6 +144,7 @@ class Binding implements PluginView {
  */
 export function prosemirror(text: Text, { user }: { readonly user?: User } = {}): Plugin {
   const key = new PluginKey<DecorationSet>("rejoin");
+  const left: Left = new Map();
   return new Plugin<DecorationSet>({
     key,
     state: {
@@ -137,6 +152,6 @@ export function prosemirror(text: Text, { user }: { readonly user?: User } = {})
       apply: (tr, carets) => (tr.getMeta(key) as DecorationSet | undefined) ?? carets.map(tr.mapping, tr.doc),
     },
     props: { decorations: (state) => key.getState(state) },
-    view: (view) => new Binding(view, key, text, user),
+    view: (view) => new Binding(view, key, left, text, user),
   });
 }

@@ -3,11 +3,11 @@
  *
  * The steps are as small as possible, because ProseMirror's history drops the user's own steps within a replaced range.
  */
-import { Fragment, type Node } from "prosemirror-model";
+import type { Node } from "prosemirror-model";
 import type { Transaction } from "prosemirror-state";
 
 import type { TextChanges, TextEdit, TextEditor } from "../text/text.js";
-import { build } from "./build.js";
+import { build, fit } from "./build.js";
 import { lengthOf, positionAt } from "./flat.js";
 import type { Vocabulary } from "./vocabulary.js";
 import { sameEnds } from "./write.js";
@@ -17,11 +17,12 @@ const REPLAYED = 200;
 
 /** The document of `tr` shows the text before the changes, and `editor` has caught up with them. */
 export function show(tr: Transaction, editor: TextEditor, vocabulary: Vocabulary, { edits, marks }: TextChanges): void {
-  const [head, tail] = marks ? [[], []] : untouched(tr.doc, edits);
+  const length = edits.reduce((all, [, remove, insert]) => all - remove + insert.length, lengthOf(tr.doc));
+  // Blocks that only the schema requires are not in the text.
+  const [head, tail] = marks || length > editor.length + 1 ? [[], []] : untouched(tr.doc, edits);
   const sum = (nodes: readonly Node[], size: (node: Node) => number): number => nodes.reduce((all, node) => all + size(node), 0);
-  const end = edits.reduce((length, [, remove, insert]) => length - remove + insert.length, lengthOf(tr.doc)) - sum(tail, lengthOf);
-  const wanted = build(editor.spans(sum(head, lengthOf), tail.length === 0 ? editor.length : end), vocabulary);
-  const doc = tr.doc.copy(Fragment.from([...head, ...wanted, ...tail]));
+  const wanted = build(editor.spans(sum(head, lengthOf), tail.length === 0 ? editor.length : length - sum(tail, lengthOf)), vocabulary);
+  const doc = tr.doc.copy(fit([...head, ...wanted, ...tail], vocabulary));
   try {
     if (edits.length <= REPLAYED) edits.every((edit) => replay(tr, edit));
     reconcile(tr, 0, tr.doc, doc);

@@ -5,7 +5,7 @@ import { between, type Step } from "../document/steps.js";
 import type { TextEditor } from "../text/text.js";
 import type { Storable } from "../values.js";
 import { equal } from "../values.js";
-import { flatten, lengthOf, offsetAt, type Run } from "./flat.js";
+import { flatten, lengthOf, offsetAt, textOf, type Run } from "./flat.js";
 import type { Marks, Vocabulary } from "./vocabulary.js";
 
 /** Marks that one transaction writes at most. */
@@ -20,7 +20,6 @@ export function sameEnds(old: readonly Node[], now: readonly Node[]): [start: nu
   return [start, end];
 }
 
-const textOf = (runs: readonly Run[]): string => runs.map(({ text }) => text).join("");
 /** The marks of each UTF-16 unit. */
 const spread = (runs: readonly Run[]): Marks[] => runs.flatMap(({ text, marks }) => Array<Marks>(text.length).fill(marks));
 
@@ -42,9 +41,9 @@ export function write(editor: TextEditor, vocabulary: Vocabulary, old: Node, now
   const changed = (doc: Node): Run[] => flatten(doc.children.slice(start, doc.childCount - end), vocabulary);
   const [before, after] = [changed(old), changed(now)];
   if (before.length + after.length === 0) return;
-  // A text need not end in a line feed. `set` adds it once, also if two devices do so.
-  if (end === 0 && editor.length < lengthOf(old)) editor.set(`${editor.value}\n`);
   const offset = old.children.slice(0, start).reduce((sum, node) => sum + lengthOf(node), 0);
+  // A text may lack its last line feed, and lines that the schema requires. `set` adds them once, also if two devices do so.
+  if (offset + textOf(before).length > editor.length) editor.set(editor.value.padEnd(lengthOf(old), "\n"));
   const text = textOf(after);
   const steps = stepsBetween(textOf(before), text, offsetAt(now, caret) - offset);
   let had = spread(before);
