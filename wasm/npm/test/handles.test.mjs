@@ -77,3 +77,27 @@ test("a block formats one paragraph, and cursors keep their side", async (t) => 
   assert.deepEqual(cursors.map((cursor) => b.note.position(cursor)), [1, 4]);
   assert.equal(b.note.html(), "<h1>nnewe</h1>\n<p>two</p>\n");
 });
+
+test("items move to any index of a list that is longer than a chunk of the cache", async (t) => {
+  const { a } = await pair(t, schema);
+  const ids = Array.from({ length: 1200 }, (_, n) => a.steps.push(n).value);
+  for (let n = 0; n < 100; n += 1) {
+    const [[id], to] = [ids.splice((n * 733) % 1200, 1), (n * 379) % 1200];
+    ids.splice(to, 0, id);
+    a.steps.move(id, to);
+  }
+  assert.deepEqual(a.steps.value.map(({ id }) => id), ids);
+});
+
+test("a query goes on after its index is dropped, and its changes end with their subscription", async (t) => {
+  const { a } = await pair(t, schema);
+  await a.tasks.index(["due"]);
+  const [query, seen] = [a.tasks.query({ where: { due: { from: 1 } } }), []];
+  const stop = query.changes((changes) => seen.push(...changes.map(({ type }) => type)));
+  assert.deepEqual(query.plan().index, ["due"]);
+  await a.tasks.dropIndex(["due"]);
+  await a.tasks.insert("t1", { due: 1 });
+  stop();
+  await a.tasks.insert("t2", { due: 2 });
+  assert.deepEqual([query.plan().index, query.value.length, seen], [undefined, 2, ["reset", "added"]]);
+});

@@ -78,6 +78,9 @@ test("a paste that is larger than a transaction is written whole", async (t) => 
   assert.equal(a.note.value, "[old]");
   await a.note.splice(1, 3, paste);
   assert.ok(a.note.look() === `[${paste}]`);
+  await a.note.set("[]");
+  await a.note.set(`[${paste}]`);
+  assert.ok(a.note.look() === `[${paste}]`);
 });
 
 test("an editor writes a large paste over many tasks, while its user and another writer go on", async (t) => {

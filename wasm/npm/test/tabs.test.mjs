@@ -6,6 +6,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { counter } from "rejoin";
+
+import { Db } from "../dist/db.js";
 import { openStore } from "../dist/home.js";
 import { Owner } from "../dist/owner.js";
 import { openFolder } from "../dist/storage-node.js";
@@ -105,4 +108,39 @@ test("a tab gets an error if the next owner lacks its space, and can join it aga
   owner.resign();
   await store.close();
   for (const hall of halls) hall.close();
+});
+
+test("a tab manages the members, and shows each change when its call resolves", async (t) => {
+  locks(t, (_, ...how) => (how[0].mode === "shared" ? new Promise(() => {}) : how.at(-1)()));
+  const path = await mkdtemp(join(tmpdir(), "rejoin-"));
+  const [store, other] = [await openStore({ storage: await openFolder(path) }), await openStore({ counts: true })];
+  const halls = [channel(names.owner("members")), channel(names.owner("members"))];
+  const [tab, owner] = [new Tab("members", halls[0], undefined), new Owner("members", halls[1], store)];
+  t.after(async () => {
+    await tab.close();
+    owner.resign();
+    for (const part of [store, other, ...halls]) await part.close();
+    await rm(path, { recursive: true });
+  });
+  halls[0].hear((call) => tab.heard(call));
+  halls[1].hear((call) => owner.heard(call));
+  owner.announce();
+  await tab.joined;
+  for (const [from, to] of [[store, other], [other, store]]) from.links.add(to.id, (message) => setImmediate(() => to.links.arrived(from.id, message)), { asks: from === other });
+  const schema = { likes: counter() };
+  const board = await new Db(tab).create(schema, { closed: true });
+  const { members } = board.$;
+  await members.invite("read");
+  await members.cancel(members.invitations()[0].id);
+  assert.deepEqual(members.invitations(), []);
+  const theirs = await new Db(other).join(await members.invite("write"), schema);
+  await theirs.$.members.letIn();
+  await theirs.likes.add(5);
+  await board.$.readFrom(1);
+  assert.equal(board.likes.value, 5);
+  const { device } = members.value.find(({ role }) => role === "write");
+  await members.limit(device, 1_000_000);
+  assert.deepEqual(members.value.flatMap(({ quota }) => quota ?? []), [1_000_000]);
+  await members.remove(device);
+  assert.deepEqual(members.value.map(({ role }) => role), ["admin"]);
 });
