@@ -2,12 +2,10 @@
 
 use js_sys::Array;
 use rejoin::core::crdt::{ItemId, ListView};
-use rejoin::core::engine::WriteError;
-use rejoin::core::row::DataError;
 use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::wasm_bindgen;
 
-use crate::at::{At, count, whole};
+use crate::at::{At, whole};
 use crate::error::{Result, fail};
 use crate::source::{RowSource, text};
 use crate::value::{from_js, to_js};
@@ -52,26 +50,6 @@ impl List {
     /// Its rows.
     pub fn rows(&self) -> RowSource {
         RowSource::of(&self.0)
-    }
-
-    /// Inserts an item at `index`, or at the end if `index` is larger.
-    pub fn insert(&self, index: f64, value: &JsValue) -> Result<Inserted> {
-        let value = from_js(value)?;
-        let (item, written) =
-            self.0.write(|view, tx| match view.insert(tx, whole(index), value.clone()) {
-                Err(WriteError::Data(DataError::OutOfList { length, .. })) => {
-                    view.insert(tx, length, value.clone())
-                }
-                done => done,
-            })?;
-        Ok(Inserted { item: item.to_string(), written: Some(written) })
-    }
-
-    /// Appends an item.
-    pub fn push(&self, value: &JsValue) -> Result<Inserted> {
-        let value = from_js(value)?;
-        let (item, written) = self.0.write(|view, tx| view.push(tx, value.clone()))?;
-        Ok(Inserted { item: item.to_string(), written: Some(written) })
     }
 
     /// Inserts at `index`, which lies between two given items. Reads the whole list only if there is no room between them.
@@ -123,17 +101,6 @@ impl List {
         self.0.write(|view, tx| view.set(tx, item, value.clone())).map(|((), written)| written)
     }
 
-    /// Moves an item to `index`, or to the end if `index` is larger.
-    #[wasm_bindgen(js_name = moveTo)]
-    pub fn move_to(&self, item: &str, index: f64) -> Result<Written> {
-        let item = named(item)?;
-        let moved = self.0.write(|view, tx| match view.move_to(tx, item, whole(index)) {
-            Err(WriteError::Data(DataError::OutOfList { length, .. })) => view.move_to(tx, item, length),
-            done => done,
-        });
-        moved.map(|((), written)| written)
-    }
-
     /// Removes an item.
     pub fn remove(&self, item: &str) -> Result<Written> {
         let item = named(item)?;
@@ -147,10 +114,5 @@ impl List {
             Array::of2(&JsValue::from_str(&item.id.to_string()), &to_js(&item.value))
         };
         Ok(items.iter().map(pair).collect())
-    }
-
-    /// Returns the number of items.
-    pub fn len(&self) -> Result<JsValue> {
-        self.0.read(|view, rows| view.len(rows)).map(count)
     }
 }

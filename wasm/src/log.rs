@@ -5,7 +5,7 @@ use rejoin::core::crdt::{LogEntry, LogView};
 use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::wasm_bindgen;
 
-use crate::at::{At, count, whole};
+use crate::at::{At, whole};
 use crate::error::Result;
 use crate::source::RowSource;
 use crate::value::{from_js, set, to_js};
@@ -40,10 +40,5 @@ impl Log {
     pub fn tail(&self, most: f64) -> Result<Array> {
         let entries = self.0.read(|view, rows| view.tail(rows, whole(most)))?;
         Ok(entries.iter().map(line).collect())
-    }
-
-    /// Returns the number of entries.
-    pub fn len(&self) -> Result<JsValue> {
-        self.0.read(|view, rows| view.len(rows)).map(count)
     }
 }

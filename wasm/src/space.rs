@@ -267,14 +267,6 @@ impl Space {
         })
     }
 
-    /// Returns how many transactions can be undone, and how many redone.
-    #[wasm_bindgen(js_name = undoDepth)]
-    pub fn undo_depth(&self) -> Result<Array> {
-        at::outside(&self.0)?;
-        let (_, undo, redo) = self.0.undo_depth().map_err(thrown)?;
-        Ok(Array::of2(&at::count(undo), &at::count(redo)))
-    }
-
     /// Undoes the last local transaction. Returns whether there was one.
     pub fn undo(&self) -> Result<bool> {
         at::outside(&self.0)?;
