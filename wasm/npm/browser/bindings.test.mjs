@@ -141,10 +141,12 @@ test("an ended binding syncs nothing, and a failed write is not shown", async (t
     const before = elements[1].text();
     await net.close();
     const said = new Promise((resolve) => addEventListener("error", (event) => (event.preventDefault(), resolve(event.error.code)), { once: true }));
+    elements[1].select(2, 4);
     elements[1].type("lost ");
-    return [await said, elements[1].text() === before];
+    const { selectionStart, selectionEnd } = document.querySelectorAll("textarea")[1];
+    return [await said, elements[1].text() === before, selectionStart, selectionEnd];
   });
-  assert.deepEqual(refused, ["STORE", true]);
+  assert.deepEqual(refused, ["STORE", true, 2, 4]);
 });
 
 test("the document module loads only on demand, and only once", async (t) => {

@@ -92,6 +92,29 @@ test("a plugin that is added, as by a menu, loses no edit and no composition", a
   assert.deepEqual(await page.evaluate("settle().then(() => [all[0].text(), boards[1].body.value])"), ["a日本\n", "a日本\n"]);
 });
 
+// Regression: each half was refused by itself, so the emoji was lost.
+test("an emoji that is typed as two halves is written, in every editor", async (t) => {
+  const page = await start(t);
+  // Chromium's remote control cannot send a half, so these are the events that a browser would send.
+  const type = async (hasKeys) => {
+    for (const data of "🎈x😀".split("")) {
+      const init = { bubbles: true, cancelable: true, charCode: data.charCodeAt(0), inputType: "insertText", data };
+      const events = [new KeyboardEvent("keypress", init), new InputEvent("beforeinput", init)];
+      if (events.slice(hasKeys ? 0 : 1).every((event) => all[0].element.dispatchEvent(event))) document.execCommand("insertText", false, data);
+      await new Promise((resolve) => setTimeout(resolve));
+    }
+  };
+  for (const kind of ["textarea", "codemirror", "prosemirror", "tiptap"]) {
+    await page.evaluate(`all[0] = rejoin.widgets.${kind}(boards[0].body), 0`);
+    for (const hasKeys of [true, false]) {
+      await page.evaluate(`boards[0].body.set("ab\\ncd\\n").then(settle).then(() => all[0].select(1, 4))`);
+      await page.evaluate(type, hasKeys);
+      assert.deepEqual(await page.evaluate("settle().then(() => [all[0].text(), boards[1].body.value])"), Array(2).fill("a🎈x😀d\n"), kind);
+    }
+    await page.evaluate("all[0].end()");
+  }
+});
+
 test("opening a text writes nothing, and an edit that cannot be written is removed", async (t) => {
   const page = await start(t);
   const outcome = await page.evaluate(async () => {

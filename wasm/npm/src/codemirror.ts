@@ -5,6 +5,7 @@ import { Decoration, EditorView, keymap, ViewPlugin, WidgetType, type Decoration
 import type { Text as DocumentText } from "./document/index.js";
 import { between, cross, type Step } from "./document/steps.js";
 import { caretElement, Carets, selectionStyle, type Caret } from "./editors/carets.js";
+import { joinHalves } from "./editors/halves.js";
 import { Pause } from "./editors/pause.js";
 import { plainText, type BindOptions, type PlainText } from "./editors/plain.js";
 import type { Text } from "./text/text.js";
@@ -41,6 +42,7 @@ class Binding implements PluginValue {
   decorations = Decoration.none;
   readonly #text: PlainText;
   readonly #carets: Carets | undefined;
+  readonly #stopJoining: () => void;
   /** Steps that the text has and the editor lacks. CodeMirror accepts no dispatch during an update. */
   #late: Step[];
   #haveCaretsMoved = true;
@@ -52,6 +54,7 @@ class Binding implements PluginValue {
     { user, history }: BindOptions,
   ) {
     this.#text = plainText(text, () => this.#told(), history);
+    this.#stopJoining = joinHalves(view.contentDOM);
     const { editor, shown } = this.#text;
     if (editor !== undefined && user !== undefined) {
       const selection = () => (view.hasFocus ? ([view.state.selection.main.anchor, view.state.selection.main.head] as const) : undefined);
@@ -89,6 +92,7 @@ class Binding implements PluginValue {
 
   destroy(): void {
     this.#pause.end();
+    this.#stopJoining();
     this.#carets?.end();
     this.#text.end();
   }

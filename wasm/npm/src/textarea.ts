@@ -2,6 +2,7 @@
 import type { Text as DocumentText } from "./document/index.js";
 import { between, place, type Step } from "./document/steps.js";
 import { Carets } from "./editors/carets.js";
+import { joinHalves } from "./editors/halves.js";
 import { Overlay } from "./editors/overlay.js";
 import { plainText, type BindOptions, type PlainText } from "./editors/plain.js";
 import type { Text } from "./text/text.js";
@@ -32,6 +33,7 @@ class Binding {
     const ended = new AbortController();
     const on = <K extends keyof HTMLElementEventMap>(name: K, told: (event: HTMLElementEventMap[K]) => void): void =>
       this.element.addEventListener(name, told, { signal: ended.signal });
+    ended.signal.addEventListener("abort", joinHalves(this.element));
     on("input", () => this.#typed());
     on("compositionstart", () => {
       this.#isComposing = true;
@@ -81,13 +83,14 @@ class Binding {
     // Do not touch the element while an input method is composing.
     if (this.#isComposing) return;
     const { value, selectionEnd } = this.element;
-    const typed = between(this.#mirror.shown, value, selectionEnd);
-    if (typed.length === 0) return;
+    const [typed] = between(this.#mirror.shown, value, selectionEnd);
+    if (typed === undefined) return;
     try {
-      this.#show(this.#mirror.give(typed, value));
+      this.#show(this.#mirror.give([typed], value));
     } catch (error) {
       // The write failed: revert the element, and report the error to the page.
       this.element.value = this.#mirror.shown;
+      this.element.setSelectionRange(typed[0], typed[0] + typed[1]);
       throw error;
     }
   }

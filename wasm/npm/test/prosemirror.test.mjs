@@ -28,7 +28,7 @@ async function newText(t) {
 
 async function viewOf(body, schema) {
   const plugin = prosemirror(body);
-  const view = { state: EditorState.create({ schema, plugins: [plugin] }) };
+  const view = { dom: new EventTarget(), state: EditorState.create({ schema, plugins: [plugin] }) };
   const binding = plugin.spec.view(view);
   view.dispatch = (tr) => {
     const before = view.state;

@@ -5,6 +5,7 @@ import { Decoration, DecorationSet, type EditorView } from "prosemirror-view";
 
 import { place } from "../document/steps.js";
 import { caretElement, Carets, selectionStyle, type Caret, type User } from "../editors/carets.js";
+import { joinHalves } from "../editors/halves.js";
 import { Pause } from "../editors/pause.js";
 import type { Text, TextEdit, TextEditor } from "../text/text.js";
 import { lengthOf, offsetAt, positionAt } from "./flat.js";
@@ -46,7 +47,7 @@ class Binding implements PluginView {
   readonly #editor: TextEditor;
   readonly #vocabulary: Vocabulary;
   readonly #carets: Carets | undefined;
-  readonly #stop: () => void;
+  readonly #stops: (() => void)[];
   /** The document that matches the editor's text. Without one, the next look builds the whole document. */
   #doc: Node | undefined;
   #haveCaretsMoved = false;
@@ -63,7 +64,7 @@ class Binding implements PluginView {
     this.#vocabulary = new Vocabulary(view.state.schema);
     this.#editor = left.get(view.state.doc) ?? text.units("utf16").editor();
     if (left.delete(view.state.doc)) this.#doc = view.state.doc;
-    this.#stop = this.#editor.onChange(() => this.#told());
+    this.#stops = [this.#editor.onChange(() => this.#told()), joinHalves(view.dom)];
     if (user !== undefined) {
       const selection = () => {
         const { doc, selection } = view.state;
@@ -99,7 +100,7 @@ class Binding implements PluginView {
     this.#pause.end();
     for (const name of ["focus", "blur"]) this.view.dom.removeEventListener(name, this.#moved);
     this.#carets?.end();
-    this.#stop();
+    for (const stop of this.#stops) stop();
     const [doc, editor] = [this.#doc, this.#editor];
     if (doc === undefined) return editor.close();
     this.left.set(doc, editor);
