@@ -46,17 +46,14 @@ test("a request with a huge timeout waits until the tab is closed", async () => 
   await assert.rejects(tab.leave("space"), { code: "CLOSED" });
 });
 
-// Regression: the owner read the deleted space, and the tab's `open` failed with "the node is closed".
-test("a tab opens although a space is deleted while the owner sends it", async (t) => {
+/** Opens a store, lets `prepare` fill it, and returns it with a tab that has joined its owner. */
+async function owned(t, name, prepare = () => {}) {
   locks(t, (_, ...how) => (how[0].mode === "shared" ? new Promise(() => {}) : how.at(-1)()));
   const path = await mkdtemp(join(tmpdir(), "rejoin-"));
   const store = await openStore({ storage: await openFolder(path) });
-  const [deleted] = [await store.create("deleted", false), await store.create("kept", false)];
-  t.mock.method(Object.getPrototypeOf(deleted), "settled", async function () {
-    if (this.id() === deleted.id()) await store.delete(this.id(), true);
-  });
-  const halls = [channel(names.owner("deleting")), channel(names.owner("deleting"))];
-  const [tab, owner] = [new Tab("deleting", halls[0], undefined), new Owner("deleting", halls[1], store)];
+  await prepare(store);
+  const halls = [channel(names.owner(name)), channel(names.owner(name))];
+  const [tab, owner] = [new Tab(name, halls[0], undefined), new Owner(name, halls[1], store)];
   t.after(async () => {
     await tab.close();
     owner.resign();
@@ -68,6 +65,17 @@ test("a tab opens although a space is deleted while the owner sends it", async (
   halls[1].hear((call) => owner.heard(call));
   owner.announce();
   await tab.joined;
+  return { store, tab };
+}
+
+// Regression: the owner read the deleted space, and the tab's `open` failed with "the node is closed".
+test("a tab opens although a space is deleted while the owner sends it", async (t) => {
+  const { tab } = await owned(t, "deleting", async (store) => {
+    const [deleted] = [await store.create("deleted", false), await store.create("kept", false)];
+    t.mock.method(Object.getPrototypeOf(deleted), "settled", async function () {
+      if (this.id() === deleted.id()) await store.delete(this.id(), true);
+    });
+  });
   assert.deepEqual(tab.node.spaces().map((space) => space.name()), ["kept"]);
 });
 
@@ -111,22 +119,11 @@ test("a tab gets an error if the next owner lacks its space, and can join it aga
 });
 
 test("a tab manages the members, and shows each change when its call resolves", async (t) => {
-  locks(t, (_, ...how) => (how[0].mode === "shared" ? new Promise(() => {}) : how.at(-1)()));
-  const path = await mkdtemp(join(tmpdir(), "rejoin-"));
-  const [store, other] = [await openStore({ storage: await openFolder(path) }), await openStore({ counts: true })];
-  const halls = [channel(names.owner("members")), channel(names.owner("members"))];
-  const [tab, owner] = [new Tab("members", halls[0], undefined), new Owner("members", halls[1], store)];
-  t.after(async () => {
-    await tab.close();
-    owner.resign();
-    for (const part of [store, other, ...halls]) await part.close();
-    await rm(path, { recursive: true });
-  });
-  halls[0].hear((call) => tab.heard(call));
-  halls[1].hear((call) => owner.heard(call));
-  owner.announce();
-  await tab.joined;
-  for (const [from, to] of [[store, other], [other, store]]) from.links.add(to.id, (message) => setImmediate(() => to.links.arrived(from.id, message)), { asks: from === other });
+  const [{ store, tab }, other] = [await owned(t, "members"), await openStore({ counts: true })];
+  t.after(() => other.close());
+  for (const [from, to] of [[store, other], [other, store]]) {
+    from.links.add(to.id, (message) => setImmediate(() => to.links.arrived(from.id, message)), { asks: from === other });
+  }
   const schema = { likes: counter() };
   const board = await new Db(tab).create(schema, { closed: true });
   const { members } = board.$;
