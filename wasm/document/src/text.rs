@@ -139,7 +139,7 @@ impl Document {
         let from = parse(from)?;
         let doc = self.now()?;
         let Some(text) = find_text(doc, path).map_err(thrown)? else { return Ok(None) };
-        // The steps of one text say nothing about another one that was at its path.
+        // If another text was at this path, its positions do not apply to this one.
         if find_text_at(doc, path, &from).ok().flatten().is_some_and(|before| before != text) {
             return Ok(None);
         }

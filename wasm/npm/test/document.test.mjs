@@ -217,7 +217,7 @@ test("undo and redo affect only local edits", async (t) => {
 });
 
 // Regression: the undo was applied to the other text. It failed, or changed letters there.
-test("undo leaves a text alone that has replaced the edited one", async (t) => {
+test("undo does nothing if another text has replaced the edited one", async (t) => {
   const { net, boards: [a, b] } = await boards(2, t);
   const title = a.note.text("title");
   await title.set("one");
