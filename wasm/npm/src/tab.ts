@@ -168,6 +168,13 @@ export class Tab implements Home {
 
   keeping(space: raw.Space): Keeping {
     const id = space.id();
+    /** Has the owner change the members. Its answer can arrive before the change, so a sync with it follows. */
+    const change = async (question: Question): Promise<string | undefined> => {
+      const answer = await this.#ask(question);
+      // The change is stored, so the call has succeeded even if this tab shows it late.
+      await space.readFrom(1, PATIENCE).catch(() => {});
+      return answer;
+    };
     return {
       kept: async (written) => void (await this.#until(id, written.stored())),
       confirmed: async (written, quorum, timeout) => {
@@ -180,10 +187,10 @@ export class Tab implements Home {
       },
       saved: () => this.#until(id, space.stored()),
       ticket: async () => (await this.#ask(["ticket", id])) ?? "",
-      invite: async (role, within) => (await this.#ask(["invite", id, role, within])) ?? "",
-      remove: async (device, asOf) => void (await this.#ask(["remove", id, device, asOf])),
-      cancel: async (invitation) => void (await this.#ask(["cancel", id, invitation])),
-      limit: async (device, bytes) => void (await this.#ask(["limit", id, device, bytes])),
+      invite: async (role, within) => (await change(["invite", id, role, within])) ?? "",
+      remove: async (device, asOf) => void (await change(["remove", id, device, asOf])),
+      cancel: async (invitation) => void (await change(["cancel", id, invitation])),
+      limit: async (device, bytes) => void (await change(["limit", id, device, bytes])),
       say: (said) => this.#say(space, said),
       standing: () => this.#standing(id, space),
     };

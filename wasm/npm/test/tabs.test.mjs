@@ -118,8 +118,15 @@ test("a tab gets an error if the next owner lacks its space, and can join it aga
   for (const hall of halls) hall.close();
 });
 
+/** Delays the sync messages of a store to its tabs, so that the owner's answers overtake them. */
+function slowToTabs({ links }) {
+  const add = links.add.bind(links);
+  links.add = (peer, send, kind) => add(peer, kind.tab ? (message) => setTimeout(send, 10, message.slice()) : send, kind);
+}
+
+// Regression: `invitations()` was empty after `await invite()`, if the tab had only just got the space.
 test("a tab manages the members, and shows each change when its call resolves", async (t) => {
-  const [{ store, tab }, other] = [await owned(t, "members"), await openStore({ counts: true })];
+  const [{ store, tab }, other] = [await owned(t, "members", slowToTabs), await openStore({ counts: true })];
   t.after(() => other.close());
   for (const [from, to] of [[store, other], [other, store]]) {
     from.links.add(to.id, (message) => setImmediate(() => to.links.arrived(from.id, message)), { asks: from === other });
