@@ -332,16 +332,20 @@ export class Tab implements Home {
     const until = new Promise<void>((resolve) => {
       this.#release = resolve;
     });
-    const again = (): void => {
-      void this.#hold(slot);
-      this.look();
-    };
-    return new Promise((granted) => {
+    return new Promise((granted, refused) => {
+      let wasHeld = false;
       const hold = (): Promise<void> => {
+        wasHeld = true;
         granted();
         return until;
       };
-      navigator.locks.request(names.slot(this.name, slot, this.#id), hold).catch(again);
+      const lost = (error: unknown): void => {
+        // WebKit rejects every request of a page that unloads. Repeating a refused one would keep that page from ending.
+        if (!wasHeld) return refused(error);
+        this.#hold(slot).catch((error: unknown) => this.problem(error));
+        this.look();
+      };
+      navigator.locks.request(names.slot(this.name, slot, this.#id), hold).catch(lost);
     });
   }
 

@@ -47,8 +47,8 @@ test("a request with a huge timeout waits until the tab is closed", async () => 
 });
 
 /** Opens a store, lets `prepare` fill it, and returns it with a tab that has joined its owner. */
-async function owned(t, name, prepare = () => {}) {
-  locks(t, (_, ...how) => (how[0].mode === "shared" ? new Promise(() => {}) : how.at(-1)()));
+async function owned(t, name, prepare = () => {}, request = (grant) => grant()) {
+  locks(t, (_, ...how) => (how[0].mode === "shared" ? new Promise(() => {}) : request(how.at(-1))));
   const path = await mkdtemp(join(tmpdir(), "rejoin-"));
   const store = await openStore({ storage: await openFolder(path) });
   await prepare(store);
@@ -67,6 +67,21 @@ async function owned(t, name, prepare = () => {}) {
   await tab.joined;
   return { store, tab };
 }
+
+// Regression: in WebKit, reloading or leaving such a tab never ended, and kept one core busy.
+test("a tab that unloads does not repeat a refused request for its lock", async (t) => {
+  let [unload, requests] = [undefined, 0];
+  const unloaded = new Promise((_, reject) => (unload = reject));
+  const held = (grant) => Promise.race([grant(), unloaded]);
+  // The limit ends the loop of a faulty tab.
+  const refused = () => (++requests < 100 ? unloaded : new Promise(() => {}));
+  let request = held;
+  await owned(t, "unloading", undefined, (grant) => request(grant));
+  request = refused;
+  unload(new DOMException("the page is going away", "AbortError"));
+  await new Promise(setImmediate);
+  assert.equal(requests, 1);
+});
 
 // Regression: the owner read the deleted space, and the tab's `open` failed with "the node is closed".
 test("a tab opens although a space is deleted while the owner sends it", async (t) => {
