@@ -1,4 +1,4 @@
-//! Devices on one network find each other with a ticket that has no address. They run in network namespaces.
+//! Devices find each other on one network, without an address or by a host name. They run in network namespaces.
 
 use std::process::Command;
 
@@ -57,6 +57,32 @@ wait_for b1 3
 echo met
 "#;
 
+/// A device starts without a name server. The names of its two hubs become known later, and one hub has TCP, the other WebSocket.
+const NAMES: &str = r#"
+set -eu
+ip link set lo up
+export RESOLV_MULTI=on
+for file in resolv.conf hosts; do
+  echo > "$FOLDER/$file"
+  mount --bind "$FOLDER/$file" "/etc/$file"
+done
+on() { name=$1; shift; "$REJOIN" --data "$FOLDER/$name" "$@"; }
+serve() { name=$1; shift; on "$name" serve --no-mdns "$@" > "$FOLDER/said-$name" & until [ -s "$FOLDER/said-$name" ]; do kill -0 $!; sleep 0.1; done; }
+
+ticket=$(on laptop new board | tail -n 1)
+for name in tcp ws; do
+  on $name join "$ticket" > "$FOLDER/said"
+  on $name counter add board/likes 1 > "$FOLDER/said"
+done
+serve laptop --peer /dns4/hub.test/tcp/7001 --peer /dns/hub.test/tcp/7002/ws
+on laptop sync board /dns4/hub.test/tcp/7001 2>&1 | grep -q "cannot find the host hub.test"
+serve tcp --listen /ip4/127.0.0.3/tcp/7001
+serve ws --listen /ip4/127.0.0.3/tcp/7002/ws
+printf '%s hub.test\n' 127.0.0.2 127.0.0.3 127.0.0.4 > "$FOLDER/hosts"
+until [ "$(on laptop counter get board/likes)" = 2 ]; do sleep 0.1; done
+echo met
+"#;
+
 fn check_meeting(script: &str) {
     if !works_alone(&["ip", "link"]) {
         return rejoin_testkit::skip("`unshare` cannot make namespaces here, or `ip` (iproute2) is missing");
@@ -79,4 +105,11 @@ fn devices_on_one_network_find_each_other_without_an_address() {
 #[test]
 fn devices_that_have_missed_each_other_search_again() {
     check_meeting(PAIRS);
+}
+
+/// Regression: a node did not start if no name server was set, as on a laptop without a network. A running node never read the
+/// settings again.
+#[test]
+fn a_device_that_starts_offline_finds_its_hubs_by_name_later() {
+    check_meeting(NAMES);
 }

@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 
 use libp2p::core::transport::{DialOpts, ListenerId, TransportError, TransportEvent};
 use libp2p::websocket::{self, tls};
-use libp2p::{Multiaddr, Transport, dns, tcp};
+use libp2p::{Multiaddr, Transport, tcp};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 use tracing::{info, warn};
+
+use super::names::Names;
 
 /// The least time between two reads of the files.
 const READ_EVERY: Duration = Duration::from_millis(500);
@@ -83,7 +85,7 @@ impl Certificate {
     }
 }
 
-type Inner = websocket::Config<dns::tokio::Transport<tcp::tokio::Transport>>;
+type Inner = websocket::Config<Names<tcp::tokio::Transport>>;
 
 /// libp2p's WebSocket transport, with a certificate that follows its files.
 pub(super) struct WebSocket {

@@ -15,6 +15,8 @@ mod door;
 mod lifetime;
 mod listeners;
 mod muxer;
+#[cfg(not(target_family = "wasm"))]
+mod names;
 mod notice;
 mod opener;
 mod places;

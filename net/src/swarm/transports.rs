@@ -118,19 +118,21 @@ fn webrtc(keys: &Keypair, settings: &Settings) -> Result<Boxed, Failure> {
 /// certificate.
 #[cfg(not(target_family = "wasm"))]
 fn transport(keys: &Keypair, settings: &Settings, signs: &Signs) -> Result<Boxed, Failure> {
-    use libp2p::{dns, quic, tcp, websocket};
+    use libp2p::{quic, tcp, websocket};
+
+    use super::names::Names;
 
     let tcp = || tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
     let secure = || noise::Config::new(keys);
     let plain = tcp().upgrade(Version::V1Lazy).authenticate(secure()?).multiplex_ext(sharing(signs));
     let quic = quic::tokio::Transport::new(quic_config(keys, settings.heartbeat));
-    let named = dns::tokio::Transport::system(
+    let named = Names::new(
         plain
             .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
             .or_transport(quic.map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer))))
             .map(|either, _| either.into_inner()),
-    )?;
-    let sockets = websocket::Config::new(dns::tokio::Transport::system(tcp())?);
+    );
+    let sockets = websocket::Config::new(Names::new(tcp()));
     let sockets = super::certificate::WebSocket::new(sockets, settings.certificate.clone());
     let sockets = sockets.upgrade(Version::V1Lazy).authenticate(secure()?).multiplex_ext(sharing(signs));
     let all = sockets
