@@ -12,7 +12,7 @@ use rejoin_core::store::StoreError;
 use super::{BackupError, Progress, Saved};
 use crate::clock::wall_ms;
 use crate::replica::Replica;
-use crate::store::{io_error, owners_file, put_in_place};
+use crate::store::{io_error, owners_file, put_in_place, try_lock};
 
 const BUFFER: usize = 256 * 1024;
 /// Number of leading bytes that identify a backup file.
@@ -143,7 +143,7 @@ impl Pending {
         let mut options = File::options();
         let file = owners_file(&fresh, options.read(true).write(true).create(true).truncate(false));
         let file = file.map_err(|error| fail(&error))?;
-        match file.try_lock() {
+        match try_lock(&file) {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(BackupError::InUse { path: path.to_owned() }),
             // A file system without locks.
