@@ -53,8 +53,7 @@ pub(super) fn in_words(error: &DialError) -> String {
             "no node answers there, or this page may not dial it: browsers do not say which".into()
         }
         DialError::Transport(failures) => {
-            let innermost = failures.first().and_then(|(_, error)| causes(error).last());
-            innermost.map_or_else(|| "no address answers".into(), ToString::to_string)
+            failures.first().map_or_else(|| "no address answers".into(), |(_, error)| innermost(error))
         }
         DialError::WrongPeerId { obtained, .. } => {
             format!("another node answers there, with the id {obtained}")
@@ -62,6 +61,11 @@ pub(super) fn in_words(error: &DialError) -> String {
         DialError::LocalPeerId { .. } => "that is this node itself".into(),
         other => other.to_string(),
     }
+}
+
+/// The last source of an error. Some of libp2p's wrappers print nothing.
+pub(super) fn innermost(error: &(dyn Error + 'static)) -> String {
+    causes(error).last().unwrap_or(error).to_string()
 }
 
 /// An error and its sources.

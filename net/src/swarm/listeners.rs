@@ -8,6 +8,7 @@ use libp2p::{Multiaddr, Swarm};
 use tokio::sync::watch;
 
 use super::behaviour::Behaviour;
+use super::dial::innermost;
 use crate::network::address::{is_public, is_relayed};
 use crate::network::{Answer, NetworkError, Settings};
 
@@ -45,7 +46,7 @@ impl Listeners {
     pub(super) fn listen(&mut self, swarm: &mut Swarm<Behaviour>, address: Multiaddr, answer: Answer<()>) {
         match swarm.listen_on(address.clone()) {
             Ok(id) => drop(self.starting.insert(id, (address, answer))),
-            Err(error) => drop(answer.send(Err(NetworkError::Listen { address, error: error.to_string() }))),
+            Err(error) => drop(answer.send(Err(NetworkError::Listen { address, error: innermost(&error) }))),
         }
     }
 
