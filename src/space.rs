@@ -12,7 +12,6 @@ use rejoin_core::store::StoreError;
 use rejoin_core::{Dot, ReplicaId, SpaceId, VersionVector, codec};
 use rejoin_net::Multiaddr;
 use rejoin_net::network::Network;
-use rejoin_net::network::address::{Transport, is_loopback, is_relayed};
 use rejoin_net::replica::{News, Replica, Storage};
 
 use crate::announcement::Announcement;
@@ -20,6 +19,7 @@ use crate::list_ends::ListEnds;
 use crate::place::{Facts, fact};
 use crate::single_flight::SingleFlight;
 use crate::tasks::blocking;
+use crate::ticket::best_first;
 use crate::{
     Changes, Error, Grant, Incident, Quarantined, Result, Status, Summary, Ticket, Watch, What, relayed,
 };
@@ -327,7 +327,8 @@ impl Space {
 
     /// Creates a ticket with addresses and no invitation. It admits no device to a closed space.
     pub(crate) fn plain_ticket(&self) -> Result<Ticket> {
-        let mut addresses = self.0.network.as_ref().map(listening).unwrap_or_default();
+        let mut addresses =
+            self.0.network.as_ref().map(|it| best_first(&it.listening().borrow())).unwrap_or_default();
         addresses.extend(self.known_peers()?);
         Ok(Ticket::new(self.id(), self.name(), addresses))
     }
@@ -390,35 +391,4 @@ pub(crate) fn elsewhere(facts: &Facts) -> Result<VersionVector> {
     let bytes = facts.get(fact::ELSEWHERE)?;
     // It is only a hint for the status. Without it, all changes count as unsynced until the next hello.
     Ok(bytes.and_then(|bytes| codec::decode(&bytes).ok()).unwrap_or_default())
-}
-
-/// Returns this node's addresses: non-loopback ones first, and one of each transport before a second of any.
-///
-/// A ticket has room for only a few. A page can dial only WebSocket, and a network may block some transports. A native node
-/// puts two relayed addresses first, one for devices and one for pages, because only they work from other networks.
-fn listening(network: &Network) -> Vec<Multiaddr> {
-    let mut seen = std::collections::BTreeMap::new();
-    let mut addresses: Vec<_> = network
-        .listening()
-        .borrow()
-        .iter()
-        .cloned()
-        .map(|address| {
-            let local = is_loopback(&address);
-            let kind = match Transport::of(&address) {
-                way if cfg!(not(target_family = "wasm")) && is_relayed(&address) => {
-                    usize::from(way.is_websocket())
-                }
-                way if way.is_websocket() => 2,
-                Transport::Tcp => 3,
-                Transport::Quic => 4,
-                _ => 5,
-            };
-            let before: &mut usize = seen.entry((local, kind)).or_default();
-            *before += 1;
-            ((local, *before, kind), address)
-        })
-        .collect();
-    addresses.sort_by_key(|(order, _)| *order);
-    addresses.into_iter().map(|(_, address)| address).collect()
 }

@@ -13,6 +13,7 @@
 //!
 //! **Any device that has the ticket can join.** A ticket is a secret, so its `Debug` output hides the content.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
 
@@ -22,6 +23,7 @@ use rejoin_core::identity::{Ed25519, Identity as _};
 use rejoin_core::members::Role;
 use rejoin_core::{DeviceKey, SpaceId};
 use rejoin_net::Multiaddr;
+use rejoin_net::network::address::{Transport, is_loopback, is_relayed};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
@@ -263,9 +265,50 @@ impl fmt::Debug for Ticket {
     }
 }
 
+/// Orders a node's addresses: non-loopback ones first, and one of each transport before a second of any.
+///
+/// A ticket has room for only a few. A page can dial only WebSocket, and a network may block some transports. A native node
+/// puts two relayed addresses first, one for devices and one for pages, because only they work from other networks.
+pub(crate) fn best_first(addresses: &[Multiaddr]) -> Vec<Multiaddr> {
+    let mut seen = BTreeMap::new();
+    let ranked = addresses.iter().map(|address| {
+        let local = is_loopback(address);
+        let kind = match Transport::of(address) {
+            way if cfg!(not(target_family = "wasm")) && is_relayed(address) => {
+                usize::from(way.is_websocket())
+            }
+            way if way.is_websocket() => 2,
+            Transport::Tcp => 3,
+            Transport::Quic => 4,
+            _ => 5,
+        };
+        let before: &mut usize = seen.entry((local, kind)).or_default();
+        *before += 1;
+        ((local, *before, kind), address)
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, address)| address.clone()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn each_way_to_a_node_comes_before_a_second_address_of_any() {
+        let best = [
+            "/ip4/198.51.100.1/tcp/1/p2p-circuit",
+            "/ip4/198.51.100.1/tcp/2/ws/p2p-circuit",
+            "/ip4/192.0.2.1/tcp/2/ws",
+            "/ip4/192.0.2.1/tcp/1",
+            "/ip4/192.0.2.1/udp/1/quic-v1",
+            "/ip4/192.0.2.2/tcp/1",
+            "/ip4/127.0.0.1/tcp/2/ws",
+        ]
+        .map(|text| text.parse::<Multiaddr>().expect("an address"));
+        assert_eq!(best_first(&[6, 4, 3, 5, 2, 1, 0].map(|at| best[at].clone())), best);
+    }
 
     fn ticket() -> Ticket {
         let address = "/ip4/192.0.2.7/udp/4001/quic-v1".parse().expect("an address");
