@@ -270,7 +270,11 @@ function connect(name: string): Promise<IDBDatabase> {
     const request = indexedDB.open(`rejoin ${name}`, 1);
     request.onupgradeneeded = () => STORES.forEach((store) => request.result.createObjectStore(store));
     request.onsuccess = () => resolve(request.result);
-    request.onerror = () => reject(new RejoinError("STORAGE", `${NOTHING} (${request.error?.message ?? "no reason given"})`));
+    request.onerror = () => {
+      // WebKit reports this after its storage process has ended. The data is still there.
+      if (request.error?.name === "UnknownError") return reject(failed(request.error));
+      reject(new RejoinError("STORAGE", `${NOTHING} (${request.error?.message ?? "no reason given"})`));
+    };
     request.onblocked = () => reject(new RejoinError("STORAGE", "another tab holds an older version of this database: close it"));
   });
 }

@@ -12,6 +12,7 @@ import { Db } from "../dist/db.js";
 import { openStore } from "../dist/home.js";
 import { Owner } from "../dist/owner.js";
 import { openFolder } from "../dist/storage-node.js";
+import { openDatabase } from "../dist/storage-web.js";
 import { Tab } from "../dist/tab.js";
 import { channel, names } from "../dist/tab-link.js";
 import { openNamed } from "../dist/tabs.js";
@@ -30,6 +31,14 @@ test("a page that is denied locks fails at once, with the real reason", async (t
   });
   // Regression: the page treated the error as a stolen lock, and waited for the new owner.
   await assert.rejects(openNamed("refused"), { code: "STORAGE", message: /keeps nothing for this page.*planted/ });
+});
+
+// Regression: the error suggested a private window, and advised to go on without storage.
+test("a page that has lost the browser's storage process gets the browser's reason", async (t) => {
+  const request = { error: new DOMException("planted", "UnknownError") };
+  globalThis.indexedDB = { open: () => (setImmediate(() => request.onerror()), request) };
+  t.after(() => delete globalThis.indexedDB);
+  await assert.rejects(openDatabase("lost", () => {}), { code: "STORAGE", message: "the database of the browser failed: planted" });
 });
 
 test("a request with a huge timeout waits until the tab is closed", async () => {
