@@ -65,18 +65,18 @@ export function wait(text = ""): void {
 export function coming({ state, replicas, peers, refusal }: Status, dialled: readonly Dialled[]): string {
   if (replicas > 0 || state === "in-sync") return "";
   if (state === "syncing") return `Asking ${many(peers.filter((peer) => peer.online).length, "device")} for the board`;
-  if (refusal !== undefined) return `This board has not arrived yet, because ${refusal}. What you write here is kept.`;
+  if (refusal !== undefined) return `This board has not arrived yet, because ${refusal}. You can write already.`;
   const waiting = dialled.filter((one) => !one.connected);
   if (waiting.length === 0) return "";
   const tries = Math.min(...waiting.map((one) => one.failures));
   const tried = tries > 1 ? ` No device has answered after ${tries} tries.` : "";
-  return `Nothing has come of this board yet: looking for a device that has it.${tried} What you write here is kept.`;
+  return `Nothing has come of this board yet: looking for a device that has it.${tried} You can write already.`;
 }
 
 const NO_ADDRESS =
   "This board cannot sync: its ticket names no address that this page can reach. On a device that has the board, run " +
   `“rejoin serve --listen /ip4/0.0.0.0/tcp/4001/ws”${location.protocol === "https:" ? " behind TLS" : ""}. ` +
-  "Then join again with the new ticket from “rejoin ticket”. What you write here is kept.";
+  "Then join again with the new ticket from “rejoin ticket”. You can write already.";
 
 /** Remembers how a join went, so that the page can still explain an empty board after a reload. */
 export function rememberJoin({ $ }: Shared): void {
