@@ -190,7 +190,7 @@ fn forged_foreign_or_excessive_presence_is_not_shown() {
     assert_eq!(bo.poll_timeout(), Some(100 + u64::from(PRESENCE_LONGEST_MS)));
     let crowd = |n: usize| {
         let mut seed = [9; 32];
-        seed[..8].copy_from_slice(&n.to_le_bytes());
+        seed[..size_of::<usize>()].copy_from_slice(&n.to_le_bytes());
         let config = Config::new(SpaceId([7; 32]));
         let mut one =
             Engine::open(config, Box::new(Ed25519::from_seed(seed)), MemoryStore::new(), seed).unwrap();
