@@ -57,7 +57,8 @@ wait_for b1 3
 echo met
 "#;
 
-/// A device starts without a name server. The names of its two hubs become known later, and one hub has TCP, the other WebSocket.
+/// A device starts without a name server. The name of its hubs becomes known later; one hub has TCP, the other WebSocket.
+/// The name's first IP address is silent for TCP, and refuses WebSocket.
 const NAMES: &str = r#"
 set -eu
 ip link set lo up
@@ -67,7 +68,11 @@ for file in resolv.conf hosts; do
   mount --bind "$FOLDER/$file" "/etc/$file"
 done
 on() { name=$1; shift; "$REJOIN" --data "$FOLDER/$name" "$@"; }
-serve() { name=$1; shift; on "$name" serve --no-mdns "$@" > "$FOLDER/said-$name" & until [ -s "$FOLDER/said-$name" ]; do kill -0 $!; sleep 0.1; done; }
+serve() {
+  name=$1; shift
+  "$REJOIN" --data "$FOLDER/$name" serve --no-mdns "$@" > "$FOLDER/said-$name" &
+  until [ -s "$FOLDER/said-$name" ]; do kill -0 $!; sleep 0.1; done
+}
 
 ticket=$(on laptop new board | tail -n 1)
 for name in tcp ws; do
@@ -76,6 +81,8 @@ for name in tcp ws; do
 done
 serve laptop --peer /dns4/hub.test/tcp/7001 --peer /dns/hub.test/tcp/7002/ws
 on laptop sync board /dns4/hub.test/tcp/7001 2>&1 | grep -q "cannot find the host hub.test"
+serve silent --listen /ip4/127.0.0.2/tcp/7001
+kill -STOP $!
 serve tcp --listen /ip4/127.0.0.3/tcp/7001
 serve ws --listen /ip4/127.0.0.3/tcp/7002/ws
 printf '%s hub.test\n' 127.0.0.2 127.0.0.3 127.0.0.4 > "$FOLDER/hosts"

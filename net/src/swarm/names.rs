@@ -8,17 +8,22 @@ use std::net::{IpAddr, ToSocketAddrs};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, MapErr};
-use futures::{FutureExt, TryFutureExt};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt, TryFutureExt};
 use libp2p::core::transport::{DialOpts, ListenerId, TransportError, TransportEvent};
 use libp2p::multiaddr::Protocol;
 use libp2p::{Multiaddr, Transport, dns};
 use thiserror::Error;
 use tokio::sync::oneshot;
+use tokio::time::timeout;
 
-/// The IP addresses of one name that a dial tries, one after the other.
+/// How many IP addresses of one name a dial tries.
 const TRIED: usize = 16;
+/// How long an IP address is tried before the next one starts beside it. Some networks drop IPv6 without an error.
+const HEAD_START: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Error)]
 pub(super) enum Failure<E> {
@@ -62,14 +67,18 @@ impl<T: Transport<Error: Send, Dial: Send> + Send + Unpin + 'static> Names<T> {
         let unknown = |why: String| Failure::Name { name: name.to_string(), why };
         let ips = look_up(name.to_string()).await.map_err(|error| unknown(error.to_string()))?;
         let mut failure = unknown("it has no address of this IP version".into());
-        for ip in ips.into_iter().filter(fits).take(TRIED) {
-            let resolved = std::iter::once(ip.into()).chain(address.iter().skip(1)).collect();
-            match self.dial_ip(resolved, options).await {
-                Ok(connection) => return Ok(connection),
-                Err(error) => failure = error,
+        let (mut ips, mut dials) = (ips.into_iter().filter(fits).take(TRIED), FuturesUnordered::new());
+        loop {
+            dials.extend(ips.next().map(|ip| {
+                self.dial_ip(std::iter::once(ip.into()).chain(address.iter().skip(1)).collect(), options)
+            }));
+            match timeout(HEAD_START, dials.next()).await {
+                Ok(Some(Ok(connection))) => return Ok(connection),
+                Ok(Some(Err(error))) => failure = error,
+                Ok(None) => return Err(failure),
+                Err(_) => {}
             }
         }
-        Err(failure)
     }
 
     async fn dial_ip(&self, address: Multiaddr, options: DialOpts) -> Result<T::Output, Failure<T::Error>> {
