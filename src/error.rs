@@ -136,7 +136,7 @@ pub enum Error {
     /// Too few devices confirmed the change in time. It is kept and continues to sync. Only directly connected devices
     /// count.
     #[error(
-        "only connected devices count: {got} of {wanted} devices have it after {}{}; the change is kept and goes on syncing", waited(*after), not_yet(missing)
+        "only connected devices count: {got} of {wanted} devices have it after {} s{}; the change is kept and goes on syncing", after.as_secs(), not_yet(missing)
     )]
     NotConfirmed {
         /// The number of devices that confirmed.
@@ -160,7 +160,7 @@ pub enum Error {
     )]
     NoQuorum(String),
     /// The data of a joined space has not arrived yet.
-    #[error("no data after {}: {why}; the space is joined, and syncs when a device that has it is reached", waited(*after))]
+    #[error("no data after {} s: {why}; the space is joined, and syncs when a device that has it is reached", after.as_secs())]
     NotJoined {
         /// How long nothing arrived.
         after: Duration,
@@ -177,7 +177,7 @@ pub enum Error {
         limit: u64,
     },
     /// Too few directly connected devices were synced with in time. The data that did arrive is visible.
-    #[error("only connected devices count: synced with {got} of {wanted} devices after {}; local data may be stale: connect more devices, or wait longer", waited(*after))]
+    #[error("only connected devices count: synced with {got} of {wanted} devices after {} s; local data may be stale: connect more devices, or wait longer", after.as_secs())]
     NotRead {
         /// The number of devices synced with.
         got: usize,
@@ -203,7 +203,7 @@ pub enum Error {
     #[error(transparent)]
     Members(Refused),
     /// A closed space has not admitted this device yet. The device keeps trying.
-    #[error("not let in after {}: {}; this device keeps trying", waited(*after), said(*why))]
+    #[error("not let in after {} s: {}; this device keeps trying", after.as_secs(), said(*why))]
     NotLetIn {
         /// The last refusal, or `None` if no member was reached.
         why: Option<Refusal>,
@@ -211,7 +211,7 @@ pub enum Error {
         after: Duration,
     },
     /// Changes that a token covers have not arrived. They arrive when a device that has them connects.
-    #[error("not seen here after {}: {}", waited(*after), all(missing))]
+    #[error("not seen here after {} s: {}", after.as_secs(), all(missing))]
     NotSeen {
         /// The missing changes.
         missing: Vec<Missing>,
@@ -411,13 +411,6 @@ fn unusable(space: &SpaceId, name: Option<&str>, cause: &Error) -> String {
     match name {
         Some(name) => format!("the space `{name}` cannot be used: {cause}"),
         None => format!("a space with an unreadable name cannot be used, and may be this one: {cause}"),
-    }
-}
-
-fn waited(time: Duration) -> String {
-    match (time.as_secs(), time.subsec_millis()) {
-        (0, millis @ 1..) => format!("{millis} ms"),
-        (seconds, _) => format!("{seconds} s"),
     }
 }
 

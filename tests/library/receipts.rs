@@ -79,7 +79,7 @@ async fn a_majority_is_one_of_declared_voters() {
     likes.add(1).confirmed_by(Quorum::Majority, PATIENCE).await.expect("two of three");
     let late = likes.add(1).confirmed_by(Quorum::Peer(ids[2]), SOON).await.expect_err("it is away");
     assert!(
-        late.to_string().contains(&format!("0 of 1 devices have it after 300 ms, not yet {}", ids[2])),
+        late.to_string().contains(&format!("0 of 1 devices have it after 0 s, not yet {}", ids[2])),
         "{late}"
     );
     net.isolate(1);

@@ -300,7 +300,7 @@ test("a very long timeout waits", async (t) => {
     a.$.readFrom(1, { timeout }),
     a.$.readAfter(b.$.token, { timeout }),
   ]);
-  await assert.rejects(Promise.race([...waits, a.$.readFrom(1, { timeout: 50 })]), { message: /after 50 ms/ });
+  await assert.rejects(Promise.race([...waits, a.$.readFrom(1, { timeout: 50 })]), { message: /after 0 s/ });
   net.heal(0, 1);
   await Promise.all(waits);
 });
