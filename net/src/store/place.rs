@@ -41,7 +41,7 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
 
-/// [`File::try_lock`], which always fails on Android before Rust 1.98.
+/// Locks a file without waiting. It replaces [`File::try_lock`], which always fails on Android before Rust 1.98.
 pub(crate) fn try_lock(file: &File) -> Result<(), TryLockError> {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     return flock(file, FlockOperation::NonBlockingLockExclusive).map_err(|error| match error {

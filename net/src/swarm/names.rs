@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 /// How many IP addresses of one name a dial tries.
 const TRIED: usize = 16;
-/// How long an IP address is tried before the next one starts beside it. Some networks drop IPv6 without an error.
+/// How long a dial waits for one IP address before it also tries the next. Some networks drop IPv6 without an error.
 const HEAD_START: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Error)]
@@ -58,7 +58,7 @@ impl<T: Transport<Error: Send, Dial: Send> + Send + Unpin + 'static> Names<T> {
             Some(Protocol::Dns(name)) => (name, |_| true),
             Some(Protocol::Dns4(name)) => (name, IpAddr::is_ipv4),
             Some(Protocol::Dns6(name)) => (name, IpAddr::is_ipv6),
-            // Android has name servers only for apps that hand over their Java context. Without one, libp2p panics.
+            // On Android, libp2p needs the app's Java context to find the name servers. It panics without one.
             Some(Protocol::Dnsaddr(name)) if cfg!(not(target_os = "android")) => {
                 return self.dial_listed(&name, address.clone(), options).await;
             }
@@ -89,7 +89,7 @@ impl<T: Transport<Error: Send, Dial: Send> + Send + Unpin + 'static> Names<T> {
         dial.await.map_err(Failure::Transport)
     }
 
-    /// Dials a `/dnsaddr`. It names text records, which the operating system does not look up, so libp2p does that.
+    /// Dials a `/dnsaddr`. Its addresses are in DNS text records. The operating system does not read those, so libp2p does.
     async fn dial_listed(
         &self,
         name: &str,

@@ -168,7 +168,7 @@ export class Tab implements Home {
 
   keeping(space: raw.Space): Keeping {
     const id = space.id();
-    /** Has the owner change the members. Its answer can arrive before the change, so a sync with it follows. */
+    /** Asks the owner to change the members. The answer can arrive before the change, so this tab then syncs with the owner. */
     const change = async (question: Question): Promise<string | undefined> => {
       const answer = await this.#ask(question);
       // The change is stored, so the call has succeeded even if this tab shows it late.
