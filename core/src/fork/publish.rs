@@ -42,7 +42,14 @@ impl<S: Store> Space<S> {
             || (!self.permissions.is_settled() && self.planted.keeps(Rule::RecountFirst))
     }
 
-    /// The signed own head at the end of an unpublished delta.
+    /// The published head with its signature. Only a rename needs that, so it is not made for each frame.
+    pub(super) fn signed_published_head(&self) -> Option<Head> {
+        let head = self.own.published.head()?;
+        let signature = self.identity.sign(&signed_head(&self.id, &self.replica()?, head.seq, &head.chain));
+        Some(Head { signature, ..head.clone() })
+    }
+
+    /// The own head at the end of an unpublished delta, apart from its signature.
     fn own_head(&self, seq: u64, chain: Chain) -> Option<Head> {
         let own = self.replica()?;
         if let Some(durable) =
@@ -51,9 +58,8 @@ impl<S: Store> Space<S> {
             return Some(durable.clone());
         }
         let head = self.heads.get(&own)?;
-        let signature = self.identity.sign(&signed_head(&self.id, &own, seq, &chain));
         let tags = Tags::of(self.own.published.ends().filter(|(end, _)| *end < seq).collect());
-        Some(Head { seq, chain, floor: head.floor.min(seq), signature, tags, ..*head })
+        Some(Head { seq, chain, floor: head.floor.min(seq), tags, ..*head })
     }
 
     /// Whether the own history has a chain tag at a seq. `None` if that is no longer known.

@@ -120,7 +120,7 @@ impl<S: Store> Space<S> {
         let pending = PendingRename {
             rename: Rename { old, after, new },
             nonce,
-            published: self.own.published.head().cloned(),
+            published: self.signed_published_head(),
             overwritten: core::mem::take(&mut self.own.published.overwritten),
             commit: self.overlay.next_commit(),
         };

@@ -20,7 +20,7 @@ use crate::state::tags::ChainTag;
 /// See the module page.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Published {
-    /// `None` if no delta of this id was ever sent.
+    /// `None` if no delta of this id was ever sent. Its signature may be that of a later head.
     head: Option<Head>,
     /// The last seq and the chain of each delta above the head.
     unpublished: Vec<(u64, Chain)>,
