@@ -139,16 +139,18 @@ fn compress(state: Words, lanes: &[Lane; LANES]) -> Words {
         words[8 + at] = all(IV[at]);
     }
     (words[14], words[15]) = (vector(lengths), vector(flags));
-    for order in &ORDERS {
-        macro_rules! mix {
-            ($($pair:literal: $a:literal $b:literal $c:literal $d:literal),*) => {$(
-                let pair = [message[order[2 * $pair] % 16], message[order[2 * $pair + 1] % 16]];
-                [words[$a], words[$b], words[$c], words[$d]] = mix([words[$a], words[$b], words[$c], words[$d]], pair);
-            )*};
-        }
-        mix!(0: 0 4 8 12, 1: 1 5 9 13, 2: 2 6 10 14, 3: 3 7 11 15);
-        mix!(4: 0 5 10 15, 5: 1 6 11 12, 6: 2 7 8 13, 7: 3 4 9 14);
+    // Unrolled, so that each word of the message has a fixed address.
+    macro_rules! mix {
+        ($round:literal; $($pair:literal: $a:literal $b:literal $c:literal $d:literal),*) => {$(
+            let pair = [message[const { ORDERS[$round][2 * $pair] }], message[const { ORDERS[$round][2 * $pair + 1] }]];
+            [words[$a], words[$b], words[$c], words[$d]] = mix([words[$a], words[$b], words[$c], words[$d]], pair);
+        )*};
+        ($($round:literal)*) => {$(
+            mix!($round; 0: 0 4 8 12, 1: 1 5 9 13, 2: 2 6 10 14, 3: 3 7 11 15);
+            mix!($round; 4: 0 5 10 15, 5: 1 6 11 12, 6: 2 7 8 13, 7: 3 4 9 14);
+        )*};
     }
+    mix!(0 1 2 3 4 5 6);
     let mut state = state;
     for at in 0..8 {
         state[at] = xor(words[at], words[at + 8]);
