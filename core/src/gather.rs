@@ -1,4 +1,4 @@
-//! Builds small maps and sets without sorting.
+//! Fills collections at less cost than `collect` and `push`.
 //!
 //! `collect` into a `BTreeMap` or a `BTreeSet` sorts first, and each entry type instantiates its own sort. Each costs 3 kB of code, and a
 //! browser page would load twenty of them.
@@ -18,4 +18,11 @@ pub(crate) fn gather_sorted<C: Default + Extend<T> + FromIterator<T>, T>(
 ) -> C {
     // All iterators become a vector first, so that they share one copy of the sort.
     if cfg!(target_family = "wasm") { gather(items) } else { C::from_iter(items.collect::<Vec<T>>()) }
+}
+
+/// Adds an item that is built in its place. `Vec::push` builds a large item on the stack, and then calls `memcpy`.
+#[inline]
+pub(crate) fn push_with<T>(items: &mut Vec<T>, build: impl FnOnce() -> T) -> &mut T {
+    items.extend(core::iter::once_with(build));
+    items.last_mut().expect("it was just added")
 }

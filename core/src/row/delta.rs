@@ -25,7 +25,7 @@ use thiserror::Error;
 use crate::clock::Timestamp;
 use crate::codec::{self, BoundedVec, number};
 use crate::error::CodecError;
-use crate::gather::gather;
+use crate::gather::{gather, push_with};
 use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash};
 use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, DEPS, SEQS};
 use crate::row::stored::{take_array, take_sized};
@@ -123,8 +123,8 @@ impl Delta {
         let mut puts = Vec::with_capacity(count.min(rest.len()));
         for _ in 0..count {
             let (offset, key, payload) = take_put(&mut rest)?;
-            puts.push(Put { offset, key: RowKey::blank(), payload: Payload::default() });
-            let put = puts.last_mut().expect("it was just added");
+            let put =
+                push_with(&mut puts, || Put { offset, key: RowKey::blank(), payload: Payload::default() });
             put.key
                 .assign(key)
                 .ok()

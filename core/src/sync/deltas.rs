@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use crate::clock::Timestamp;
 use crate::codec::BoundedVec;
-use crate::gather::gather;
+use crate::gather::{gather, push_with};
 use crate::id::{Chain, Dot, ReplicaId, SpaceId};
 use crate::limits::{DELTA_BYTES, FRAME_BYTES};
 use crate::replica::Space;
@@ -90,10 +90,12 @@ impl Tails {
     }
 
     /// A put replaces those with the same or a higher seq, which belong to another history.
-    fn add_put(&mut self, dot: Dot, key: RowKey) {
-        let puts = self.rows.entry(dot.replica).or_default();
-        while puts.pop_if(|(seq, _)| *seq >= dot.seq).is_some() {}
-        puts.push((dot.seq, key));
+    fn add_puts(&mut self, first: Dot, puts: &[Put]) {
+        let seq = |put: &Put| first.seq + u64::from(put.offset);
+        let Some(lowest) = puts.first().map(seq) else { return };
+        let rows = self.rows.entry(first.replica).or_default();
+        while rows.pop_if(|(seq, _)| *seq >= lowest).is_some() {}
+        rows.extend(puts.iter().map(|put| (seq(put), put.key.clone())));
     }
 
     fn row(&self, dot: &Dot) -> Option<&RowKey> {
@@ -281,32 +283,39 @@ impl<'a, S: Store> Linker<'a, S> {
             }
             kills.insert_runs(replica, runs);
         }
-        let author = id(run.name)?;
+        let first = Dot::new(id(run.name)?, first_seq);
         let (mut killed, mut replaces) = (None, Vec::new());
-        let mut puts = Vec::with_capacity(wire.puts.len());
+        let (mut puts, mut noted) = (Vec::with_capacity(wire.puts.len()), 0);
+        let mut note = |linker: &mut Self, puts: &[Put]| {
+            if linker.names.is_some() {
+                linker.tails.add_puts(first, &puts[core::mem::replace(&mut noted, puts.len())..]);
+            }
+        };
         for WirePut { offset, row, payload } in &wire.puts {
             if row.is_by_dots() && matches!(run.previous, Previous::Whole(_)) {
                 return Err(Unlinked::Nonsense);
             }
-            let put = Dot::new(author, first_seq.checked_add((*offset).into()).ok_or(Nonsense)?);
+            let put = Dot::new(first.replica, first_seq.checked_add((*offset).into()).ok_or(Nonsense)?);
             let (key, payload) = match row {
-                Row::Key(key) => (key.clone(), payload.clone()),
-                Row::Hashed(stem, mentions) => self.hashed(names, stem, mentions, payload)?,
+                Row::Key(key) => (key, payload),
+                Row::Hashed(stem, mentions) => {
+                    // It may mention the puts before it.
+                    note(self, &puts);
+                    let (key, payload) = self.hashed(names, stem, mentions, payload)?;
+                    (&{ key }, &{ payload })
+                }
                 Row::OfKilled(number) => {
                     let killed = killed.get_or_insert_with(|| Killed::new(&wire.kills));
                     let (index, seq) = killed.nth(*number).ok_or(Nonsense)?;
                     let dot = Dot::new(id(index)?, seq);
                     replaces.push((put, dot));
                     self.tails.named = true;
-                    (self.row(&dot)?, payload.clone())
+                    (&self.row(&dot)?, payload)
                 }
             };
-            if self.names.is_some() {
-                self.tails.add_put(put, key.clone());
-            }
-            puts.push(Put { offset: *offset, key, payload });
+            push_with(&mut puts, || Put { offset: *offset, key: key.clone(), payload: payload.clone() });
         }
-        let first = Dot::new(author, first_seq);
+        note(self, &puts);
         let delta = Delta::new(first, wire.len, Timestamp(wire.timestamp), deps, puts, kills);
         Ok((delta.map_err(|_| self.not_written())?, replaces))
     }

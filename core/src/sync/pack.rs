@@ -121,8 +121,15 @@ impl Packer {
         let is_proof = matches!(self.runs[run as usize].previous, Previous::Whole(_));
         let known = known.filter(|_| !is_proof);
         let killed = known.filter(|_| !kills.is_empty()).map(|_| Killed::new(&kills));
-        let puts = delta.puts.iter().zip(delta.put_rows());
-        let puts = puts.map(|(put, (dot, _))| self.put(put, &dot, known, killed.as_ref())).collect();
+        let whole = |Put { offset, key, payload }: &Put| WirePut {
+            offset: *offset,
+            row: Row::Key(key.clone()),
+            payload: payload.clone(),
+        };
+        let mut puts: Vec<WirePut> = delta.puts.iter().map(whole).collect();
+        for (put, (dot, key)) in puts.iter_mut().zip(delta.put_rows()) {
+            self.shorten(put, key, &dot, known, killed.as_ref());
+        }
         let (len, timestamp) = (delta.len, delta.timestamp().0);
         self.deltas.push(WireDelta { run, len, timestamp, deps, puts, kills });
         self.bytes += record.size;
@@ -161,32 +168,35 @@ impl Packer {
     }
 
     /// Omits the parts of a put that the receiver knows or can compute.
-    fn put(
+    #[inline]
+    fn shorten(
         &mut self,
-        Put { offset, key, payload }: &Put,
+        put: &mut WirePut,
+        key: &RowKey,
         dot: &Dot,
         known: Option<&Known<'_>>,
         killed: Option<&Killed>,
-    ) -> WirePut {
+    ) {
         let has_room =
             self.named + MENTIONS <= FRAME_NAMED && self.names.names.len() + MENTIONS <= FRAME_REPLICAS;
         let seen = |row: &[u8]| {
             let known = known.filter(|_| has_room)?;
             self.hashed.get(row).copied().or_else(|| (known.seen)(row))
         };
-        if let Some(Shortened { stem, payload, at, mentions }) = hashed::shorten(key, payload, seen) {
+        if let Some(Shortened { stem, payload, at, mentions }) = hashed::shorten(key, &put.payload, seen) {
             self.named += mentions.len();
             self.hashed.insert(key.clone(), *dot);
             let dots = mentions.iter().map(|dot| (self.names.of(dot.replica), dot.seq)).collect();
-            return WirePut { offset: *offset, row: Row::Hashed(stem, Mentions { at, dots }), payload };
+            (put.row, put.payload) = (Row::Hashed(stem, Mentions { at, dots }), payload);
+            return;
         }
         let number = known.zip(killed).filter(|_| self.named < FRAME_NAMED).and_then(|(known, killed)| {
             let replaced = known.replaced.by(dot)?;
             killed.number(*self.names.index.get(&replaced.replica)?, replaced.seq)
         });
-        self.named += usize::from(number.is_some());
-        let row = number.map_or_else(|| Row::Key(key.clone()), Row::OfKilled);
-        WirePut { offset: *offset, row, payload: payload.clone() }
+        if let Some(number) = number {
+            (put.row, self.named) = (Row::OfKilled(number), self.named + 1);
+        }
     }
 
     pub(crate) fn finish(mut self) -> Deltas {

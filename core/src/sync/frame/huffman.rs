@@ -36,8 +36,18 @@ impl<'a> Bits<'a> {
     }
 }
 
-/// A canonical Huffman code: for each symbol its bits, in the order of the stream, and their number.
-pub(super) struct Code(Vec<(u16, u8)>);
+/// A canonical Huffman code, with a word for each symbol.
+pub(super) struct Code(Vec<Word>);
+
+#[derive(Clone, Copy, Default)]
+#[repr(align(8))]
+struct Word {
+    /// In the order of the stream.
+    bits: u16,
+    /// Two to the power of `length`. On x86, a multiplication is faster than a shift by a variable count.
+    scale: u16,
+    length: u32,
+}
 
 impl Code {
     pub(super) fn new(lengths: &[u8]) -> Self {
@@ -48,31 +58,36 @@ impl Code {
             *longer = longer.wrapping_add(1 << (16 - length));
         }
         (1..next.len()).for_each(|length| next[length] = next[length].wrapping_add(next[length - 1]));
-        let mut codes = vec![(0, 0); lengths.len()];
+        let mut codes = vec![Word::default(); lengths.len()];
         for (code, length) in codes.iter_mut().zip(lengths).filter(|(_, length)| **length > 0) {
             let next = &mut next[usize::from(*length)];
-            *code = (next.reverse_bits(), *length);
+            *code = Word { bits: next.reverse_bits(), scale: 1 << length, length: (*length).into() };
             *next = next.wrapping_add(1 << (16 - length));
         }
         Self(codes)
     }
 
     pub(super) fn write(&self, symbol: usize, bits: &mut Bits<'_>) {
-        let (code, length) = self.0[symbol];
-        bits.push(code.into(), length.into());
+        bits.push(self.0[symbol].bits.into(), self.0[symbol].length);
     }
 
     /// Writes each byte as a symbol.
     pub(super) fn write_bytes(&self, bytes: &[u8], bits: &mut Bits<'_>) {
         let (codes, (fours, rest)) = (&self.0[..256], bytes.as_chunks::<4>());
-        for four in fours {
-            let (mut value, mut count) = (0, 0);
-            for byte in four {
-                let (code, length) = codes[usize::from(*byte)];
-                value |= u64::from(code) << count;
-                count += u32::from(length);
+        // Like `Bits::push`, with its state in registers.
+        for fours in fours.chunks(256 / 8) {
+            let (mut pending, mut count, mut buffer, mut end) = (bits.pending, bits.count, [0; 256 + 8], 0);
+            for four in fours {
+                let words = four.iter().rev().map(|byte| &codes[usize::from(*byte)]);
+                let (value, length) = words.fold((0, 0), |(value, length), word| {
+                    (value * u64::from(word.scale) + u64::from(word.bits), length + word.length)
+                });
+                (pending, count) = (pending | value << count, count + length);
+                buffer[end % 256..][..8].copy_from_slice(&pending.to_le_bytes());
+                (end, pending, count) = (end + count as usize / 8, pending >> (count & !7), count & 7);
             }
-            bits.push(value, count);
+            bits.bytes.extend_from_slice(&buffer[..end]);
+            (bits.pending, bits.count) = (pending, count);
         }
         rest.iter().for_each(|byte| self.write(usize::from(*byte), bits));
     }

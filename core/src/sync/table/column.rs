@@ -204,27 +204,30 @@ impl TimesRead<'_> {
 
 /// Texts being written.
 #[derive(Default)]
-pub(crate) struct Texts {
+pub(crate) struct Texts<'a> {
     shared: Vec<u8>,
     own: Vec<u8>,
-    bytes: Vec<u8>,
-    last: Vec<u8>,
+    /// The rest of each text. It is copied once, at the end.
+    rests: Vec<&'a [u8]>,
+    last: &'a [u8],
 }
 
-impl Texts {
-    pub(crate) fn push(&mut self, text: &[u8]) {
-        let shared = common_prefix(&self.last, text);
+impl<'a> Texts<'a> {
+    #[inline]
+    pub(crate) fn push(&mut self, text: &'a [u8]) {
+        let shared = common_prefix(self.last, text);
         if !self.own.is_empty() {
             push(&mut self.shared, shared as u64);
         }
         push(&mut self.own, (text.len() - shared) as u64);
-        self.bytes.extend_from_slice(&text[shared..]);
-        self.last.clear();
-        self.last.extend_from_slice(text);
+        self.rests.push(&text[shared..]);
+        self.last = text;
     }
 
     pub(crate) fn end(self, into: &mut Vec<u8>) {
-        append(into, &[self.shared, self.own, self.bytes]);
+        append(into, &[self.shared, self.own]);
+        into.reserve(self.rests.iter().map(|rest| rest.len()).sum());
+        self.rests.iter().for_each(|rest| into.extend_from_slice(rest));
     }
 }
 

@@ -28,6 +28,7 @@ use alloc::vec::Vec;
 
 use crate::codec::BoundedVec;
 use crate::codec::number::{apart, difference, push};
+use crate::gather::push_with;
 use crate::id::VectorDigest;
 use crate::limits::{
     DELTA_KILL_RUNS, DELTA_PUTS, DEPS, FRAME_BYTES, FRAME_DELTAS, FRAME_NAMED, KEY_BYTES, PAYLOAD_BYTES,
@@ -92,7 +93,7 @@ const HASHED: u32 = 1;
 
 /// Columns being written.
 #[derive(Default)]
-struct Draft {
+struct Draft<'a> {
     runs: Vec<u8>,
     spare: Vec<u8>,
     times: Times,
@@ -104,8 +105,8 @@ struct Draft {
     gaps: Vec<u8>,
     rows: Vec<u8>,
     mentions: mentions::Draft,
-    keys: Texts,
-    payloads: Texts,
+    keys: Texts<'a>,
+    payloads: Texts<'a>,
     killed: Vec<u8>,
     kill_names: Vec<u8>,
     kill_runs: Vec<u8>,
@@ -122,8 +123,8 @@ struct Near {
     kills: BTreeMap<u64, u64>,
 }
 
-impl Draft {
-    fn push(&mut self, delta: &WireDelta) {
+impl<'a> Draft<'a> {
+    fn push(&mut self, delta: &'a WireDelta) {
         push(&mut self.runs, delta.run.into());
         let needed = delta.puts.last().map_or(1, |put| u64::from(put.offset) + 1);
         push(&mut self.spare, delta.len - needed);
@@ -150,7 +151,7 @@ impl Draft {
         }
     }
 
-    fn push_puts(&mut self, puts: &[WirePut]) {
+    fn push_puts(&mut self, puts: &'a [WirePut]) {
         push(&mut self.puts, puts.len() as u64);
         let mut next = 0;
         for WirePut { offset, row, payload } in puts {
@@ -313,8 +314,8 @@ impl<'a> ReadPuts<'a> {
         for _ in 0..count {
             let offset = next.checked_add(self.gaps.small()?)?;
             next = offset.checked_add(1)?;
-            puts.push(WirePut { offset, row: Row::Key(RowKey::blank()), payload: Payload::default() });
-            let WirePut { row, payload, .. } = puts.last_mut()?;
+            let blank = || WirePut { offset, row: Row::Key(RowKey::blank()), payload: Payload::default() };
+            let WirePut { row, payload, .. } = push_with(&mut puts, blank);
             match (self.rows.small()?, row) {
                 (0, Row::Key(key)) => key.assign(texts.keys.next(&mut texts.budget)?).ok()?,
                 (HASHED, row) => {

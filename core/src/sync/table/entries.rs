@@ -1,9 +1,11 @@
 //! The entries of a bulk chunk, as columns: the count; gaps between their seqs; times; 1 for a hashed row and 0 for any other;
 //! keys; payloads. A [hashed row](crate::sync::hashed) omits its own hash, but keeps the hashes that it mentions.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
 
 use crate::codec::number::push;
+use crate::gather::push_with;
 use crate::limits::{CHUNK_ENTRIES, FRAME_BYTES, KEY_BYTES, PAYLOAD_BYTES};
 use crate::row::{Payload, RowKey};
 use crate::sync::hashed;
@@ -22,11 +24,12 @@ impl Columnar for BulkEntry {
     fn write(items: &[Self]) -> Vec<u8> {
         let (mut gaps, mut marks, mut next) = (Vec::new(), Vec::new(), 0);
         let (mut times, mut keys, mut payloads) = (Times::default(), Texts::default(), Texts::default());
-        for entry in items {
+        let shorten = |entry: &Self| hashed::shorten(&entry.key, &entry.payload, |_| None).map(Box::new);
+        let shortened: Vec<_> = items.iter().map(shorten).collect();
+        for (entry, short) in items.iter().zip(&shortened) {
             push(&mut gaps, entry.seq - next);
             next = entry.seq + 1;
             times.push(entry.timestamp);
-            let short = hashed::shorten(&entry.key, &entry.payload, |_| None);
             push(&mut marks, short.is_some().into());
             let (key, payload) =
                 short.as_ref().map_or((&entry.key, &entry.payload), |short| (&short.stem, &short.payload));
@@ -55,20 +58,19 @@ impl Columnar for BulkEntry {
             let seq = next.checked_add(gaps.next()?)?;
             next = seq.checked_add(1)?;
             let timestamp = times.next()?;
-            let key = RowKey::from_bytes(keys.next(&mut budget)?).ok()?;
-            let payload = payloads.next(&mut budget)?;
-            let (key, payload) = match marks.next()? {
+            let blank = || Self { seq, timestamp, key: RowKey::blank(), payload: Payload::default() };
+            let Self { key, payload, .. } = push_with(&mut entries, blank);
+            key.assign(keys.next(&mut budget)?).ok()?;
+            let bytes = payloads.next(&mut budget)?;
+            match marks.next()? {
                 // A hashed row must omit its hash. Otherwise it would have two encodings.
-                0 if hashed::shorten(&key, payload, |_| None).is_none() => {
-                    (key, Payload::from_slice(payload)?)
-                }
+                0 if hashed::shorten(key, bytes, |_| None).is_none() => payload.assign(&[bytes])?,
                 1 => {
                     budget = budget.checked_sub(hashed::left_out(0))?;
-                    hashed::restore(&key, payload, 0, &[])?
+                    (*key, *payload) = hashed::restore(key, bytes, 0, &[])?;
                 }
                 _ => return None,
-            };
-            entries.push(Self { seq, timestamp, key, payload });
+            }
         }
         columns.is_empty().then_some(entries)
     }
