@@ -154,7 +154,15 @@ impl PartialOrd for Bytes {
 impl Ord for Bytes {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        (**self).cmp(other)
+        let (Self::Inline(Block(bytes)), Self::Inline(Block(others))) = (self, other) else {
+            return (**self).cmp(other);
+        };
+        // The unused bytes are zero and the length comes last, so blocks sort as their slices do.
+        let different =
+            bytes.as_chunks().0.iter().zip(others.as_chunks().0).find(|(word, other)| word != other);
+        different.map_or(Ordering::Equal, |(word, other)| {
+            u64::from_be_bytes(*word).cmp(&u64::from_be_bytes(*other))
+        })
     }
 }
 
@@ -169,6 +177,19 @@ mod tests {
     use alloc::vec::Vec;
 
     use super::*;
+
+    #[test]
+    fn trailing_zeros_sort_as_in_a_slice() {
+        let all: Vec<Vec<u8>> = (0..50)
+            .flat_map(|zeros| [&[][..], &[1], &[1, 0], &[255]].map(|end| [&[0; 50][..zeros], end].concat()))
+            .collect();
+        for one in &all {
+            assert!(
+                all.iter().all(|other| Bytes::from(&one[..]).cmp(&other[..].into()) == one.cmp(other)),
+                "{one:?}"
+            );
+        }
+    }
 
     #[test]
     fn inline_and_shared_bytes_read_and_compare_alike() {
