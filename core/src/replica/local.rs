@@ -29,7 +29,7 @@ use crate::state::meta::Incarnation;
 use crate::state::published::Overwrite;
 use crate::state::writers::Killed;
 use crate::state::{Head, Received};
-use crate::store::layer::{Origin, Row};
+use crate::store::layer::Origin;
 use crate::store::log::{Fate, StoredDelta};
 use crate::store::{Store, StoreError};
 
@@ -305,10 +305,10 @@ impl<S: Store> Space<S> {
                 }
             }
             let Some(payload) = staged.payload.take() else {
-                self.overlay.replace_row(*row, Row::Empty);
+                self.overlay.replace_row(*row, None);
                 continue;
             };
-            self.overlay.replace_row(*row, Row::One(Entry::unhashed(dot, pending.timestamp, payload)));
+            self.overlay.replace_row(*row, Some(Entry::unhashed(dot, pending.timestamp, payload)));
             if let Some((offset, kill)) = pending.offset(&dot).zip(replaced) {
                 pending.set_replaced(offset, kill);
             }

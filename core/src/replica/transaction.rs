@@ -133,7 +133,7 @@ impl<'a, S: Store> Transaction<'a, S> {
                 self.dropped -= usize::from(before.is_dropped);
                 *before = staged;
             }
-            Err(missing) => drop(self.staged.insert(missing, key, staged)),
+            Err(missing) => drop(self.staged.insert(missing, || (key, staged))),
         }
     }
 

@@ -6,6 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::gather::push_with;
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::{Entry, Payload, RowKey, VisitRows, content_hashes};
 use crate::state::indexes::IndexSet;
@@ -128,7 +129,7 @@ impl<S: Store> Overlay<S> {
     pub(crate) fn persisted(&mut self) -> Vec<RowKey> {
         let Some(layer) = self.committing.take() else { return Vec::new() };
         let mut keys = Vec::with_capacity(layer.rows.len());
-        keys.extend(layer.rows.numbers().map(|number| layer.rows.key(number).clone()));
+        layer.rows.numbers().for_each(|number| _ = push_with(&mut keys, || layer.rows.key(number).clone()));
         keys
     }
 
@@ -348,9 +349,14 @@ impl<S: Store> Overlay<S> {
         };
         let row = match self.committing.as_ref().and_then(|layer| layer.rows.get(key)) {
             Some(slot) => slot.row.clone(),
-            None => self.stored_row(key)?.into(),
+            None => match self.store.get(Table::Rows, key.as_bytes())? {
+                Some(bytes) => Row::decode(key, &bytes).map_err(damaged)?,
+                None => return Ok(self.open.add_row(position, key)),
+            },
         };
-        Ok(self.open.add_row(position, key, row))
+        let number = self.open.add_row(position, key);
+        self.open.set_row(number, row);
+        Ok(number)
     }
 
     /// Drops the rows that were loaded since the open layer had this many. They must be unchanged.
@@ -382,22 +388,20 @@ impl<S: Store> Overlay<S> {
 
     /// Replaces all entries of a loaded row with a pending local entry, which has no hash yet, or with none.
     #[inline]
-    pub(crate) fn replace_row(&mut self, number: u32, row: Row) {
+    pub(crate) fn replace_row(&mut self, number: u32, entry: Option<Entry>) {
         for at in 0..self.live(number).len() {
             self.kill_dot(self.live(number)[at].dot);
         }
-        if let Row::One(entry) = &row {
-            self.pending.push(entry.dot, number);
-        }
-        let is_unhashed = !row.is_empty();
-        self.set_row(number, row, is_unhashed);
+        let Some(entry) = entry else { return self.set_row(number, Row::Empty, false) };
+        self.pending.push(entry.dot, number);
+        self.set_entry(number, entry, true);
     }
 
     /// Computes the hashes of the live pending entries, and adds their dots to the layer. Returns them as puts.
     pub(crate) fn seal_pending(&mut self) -> Vec<(Dot, &RowKey, &Payload)> {
         let pending = core::mem::take(&mut self.pending);
         let mut live = Vec::with_capacity(pending.rows.len());
-        live.extend(pending.live());
+        pending.live().for_each(|put| live.push(put));
         let hashes = content_hashes(live.iter().map(|(dot, row)| {
             let entry = self.open.rows[*row].entry(dot);
             (self.open.rows.key(*row), *dot, entry.timestamp(), &*entry.payload)
@@ -416,15 +420,14 @@ impl<S: Store> Overlay<S> {
         let (rows, dot) = (self.open.rows.len(), entry.dot);
         let number = self.load_hashed(key)?;
         let live = self.live(number);
-        let row = match live.binary_search_by_key(&dot, |held| held.dot) {
+        match live.binary_search_by_key(&dot, |held| held.dot) {
             Ok(_) => {
                 self.unload(rows);
                 return Ok(Some(number).filter(|number| (*number as usize) < rows));
             }
-            Err(_) if live.is_empty() => Row::One(entry),
-            Err(at) => Row::Many([&live[..at], &[entry], &live[at..]].concat()),
-        };
-        self.set_row(number, row, false);
+            Err(_) if live.is_empty() => self.set_entry(number, entry, false),
+            Err(at) => self.set_row(number, Row::Many([&live[..at], &[entry], &live[at..]].concat()), false),
+        }
         self.open.put_dot(dot, number);
         Ok(Some(number))
     }
@@ -457,7 +460,17 @@ impl<S: Store> Overlay<S> {
         Ok(number)
     }
 
+    /// Makes an entry the only one of its row. Most are new rows that no index lists.
     #[inline]
+    fn set_entry(&mut self, number: u32, entry: Entry, is_unhashed: bool) {
+        if !self.live(number).is_empty() || self.indexes.may_list(&entry.payload) {
+            return self.set_row(number, Row::One(entry), is_unhashed);
+        }
+        self.recent.push(self.open.rows.key(number));
+        let slot = self.open.fill_row(number, entry);
+        (slot.origin, slot.is_unhashed) = (self.origin, is_unhashed);
+    }
+
     fn set_row(&mut self, number: u32, row: Row, is_unhashed: bool) {
         let is_listed = |entries: &[Entry]| entries.iter().any(|entry| self.indexes.may_list(&entry.payload));
         if is_listed(self.live(number)) || is_listed(&row) {

@@ -171,12 +171,7 @@ impl DotMap {
         Some(number)
     }
 
-    /// The seqs of a replica from a dot on, ascending, with their numbers.
-    pub(crate) fn seqs_from(&self, first: Dot) -> impl Iterator<Item = (u64, u32)> {
-        seqs_from(self.blocks_of(&first.replica), first.seq)
-    }
-
-    /// The same seqs up to `last`, block by block. A vector takes a whole block several times faster than single seqs.
+    /// The seqs of a replica from a dot up to `last`, with their numbers. A vector takes a whole block several times faster than single seqs.
     pub(crate) fn blocks_within(
         &self,
         first: Dot,

@@ -9,8 +9,9 @@ use core::ops::Deref;
 
 use serde::{Deserialize, Serialize};
 
+use crate::error::CodecError;
 use crate::id::{ContentHash, Dot, ReplicaId};
-use crate::row::stored::{row_bytes, write_row};
+use crate::row::stored::{StoredEntries, row_bytes, write_row};
 use crate::row::{Entry, Payload, RowKey};
 use crate::store::Table;
 use crate::store::changed_keys::{ChangedKeys, KeyChange};
@@ -25,6 +26,17 @@ pub(crate) enum Row {
     Empty,
     One(Entry),
     Many(Vec<Entry>),
+}
+
+impl Row {
+    /// Like [`Entry::decode_row`], without an allocation for a single entry.
+    pub(crate) fn decode(key: &RowKey, bytes: &[u8]) -> Result<Self, CodecError> {
+        let mut entries = StoredEntries::of(bytes)?;
+        match (entries.next(), entries.next()) {
+            (Some(only), None) => Entry::checked(key, only?).map(Self::One),
+            _ => Entry::decode_row(key, bytes).map(Self::from),
+        }
+    }
 }
 
 impl From<Vec<Entry>> for Row {
@@ -146,11 +158,11 @@ impl Layer {
         self.plain[table as usize].get_or_insert_default().set(key, value);
     }
 
-    /// Adds a row where [`RowMap::find`] reported it as missing, and returns its number.
+    /// Adds an empty row where [`RowMap::find`] reported it as missing, and returns its number.
     #[inline]
-    pub(crate) fn add_row(&mut self, missing: Position, key: &RowKey, row: Row) -> u32 {
-        self.bytes += key.as_bytes().len() + row_bytes(&row);
-        self.rows.insert(missing, key.clone(), Slot { row, origin: None, is_unhashed: false })
+    pub(crate) fn add_row(&mut self, missing: Position, key: &RowKey) -> u32 {
+        self.bytes += key.as_bytes().len() + row_bytes(&[]);
+        self.rows.insert(missing, || (key.clone(), Slot::default()))
     }
 
     /// Gives the only entry of a row a later local dot, and another payload.
@@ -168,6 +180,16 @@ impl Layer {
         let slot = &mut self.rows[number];
         self.bytes = self.bytes + row_bytes(&row) - row_bytes(&slot.row);
         slot.row = row;
+        slot
+    }
+
+    /// A faster [`Layer::set_row`] for an empty row.
+    #[inline]
+    pub(crate) fn fill_row(&mut self, number: u32, entry: Entry) -> &mut Slot {
+        let slot = &mut self.rows[number];
+        self.bytes += row_bytes(core::slice::from_ref(&entry)) - row_bytes(&[]);
+        let Row::Empty = slot.row else { unreachable!("the row is empty") };
+        slot.row = Row::One(entry);
         slot
     }
 
@@ -239,7 +261,7 @@ mod tests {
     #[test]
     fn only_a_dot_that_may_be_stored_is_marked_as_dead() {
         let (mut layer, key) = (Layer::default(), Object::new(Kind::OR_SET, "s").unwrap().row(b"x").unwrap());
-        let row = layer.add_row(layer.rows.find(&key).unwrap_err(), &key, Row::Empty);
+        let row = layer.add_row(layer.rows.find(&key).unwrap_err(), &key);
         let [stored, new] = [1, 2].map(|seq| Dot::new(ReplicaId::from_u128(1), seq));
         layer.put_dot(new, row);
         layer.kill_dot(new);

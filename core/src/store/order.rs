@@ -28,6 +28,8 @@ pub(super) struct Order {
     leaves: Vec<Leaf>,
     /// Positions in `leaves`, sorted by their bounds.
     root: Node,
+    /// The rank of the leaf that got the last number. Keys often ascend, so each search looks there first.
+    finger: usize,
 }
 
 #[derive(Clone)]
@@ -40,14 +42,11 @@ struct Leaf {
 }
 
 impl Leaf {
-    /// Updates the filter after a cell was inserted. The prefix had `prefix` bytes before.
+    /// Updates the filter after a cell was inserted.
     #[inline]
-    fn note_insert(&mut self, at: usize, prefix: usize) {
-        // Another prefix changes all heads. Removed keys stay in the filter, and would fill it.
-        if self.node.prefix.len() != prefix || self.filter.len() > LEAF + LEAF / 2 {
-            return self.refill_filter();
-        }
-        self.filter.add(self.node.cells[at].head);
+    fn note_insert(&mut self, head: u64) {
+        // Removed keys stay in the filter, and would fill it.
+        if self.filter.len() > LEAF + LEAF / 2 { self.refill_filter() } else { self.filter.add(head) }
     }
 
     fn refill_filter(&mut self) {
@@ -57,7 +56,7 @@ impl Leaf {
 }
 
 /// The position of a number, or of a missing key. It is valid until the index changes.
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, Default)]
 pub(crate) struct Position {
     /// How many leaves come before.
     rank: usize,
@@ -67,12 +66,9 @@ pub(crate) struct Position {
 impl Order {
     #[inline]
     pub(super) fn find(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Result<Position, Position> {
-        if self.first.cells.is_empty() && self.leaves.is_empty() {
-            return Err(Position { rank: 0, at: 0 });
-        }
         let rank = self.rank(key);
         let position = |at| Position { rank, at };
-        self.leaf(rank).search(key, self.is_large(), key_of).map(position).map_err(position)
+        self.leaf(rank).search(key, key_of, count_below).map(position).map_err(position)
     }
 
     /// The number of a key. For a missing key, this is faster than [`Order::find`].
@@ -86,7 +82,7 @@ impl Order {
         if self.filtered(rank).is_some_and(|index| !self.leaves[index].filter.may_have(node.head(key))) {
             return None;
         }
-        node.search(key, self.is_large(), key_of).ok().map(|at| node.cells[at].number)
+        node.search(key, key_of, count_below).ok().map(|at| node.cells[at].number)
     }
 
     #[inline]
@@ -104,13 +100,28 @@ impl Order {
     }
 
     /// Adds a number where [`Order::find`] reported its key as missing.
+    #[inline]
     pub(super) fn insert(&mut self, Position { rank, at }: Position, added: u32, key_of: KeyOf<'_, '_>) {
+        self.finger = rank;
+        let (key, leaf) = (key_of(added), self.leaf_mut(rank));
+        if !(2..LEAF).contains(&leaf.cells.len()) || !leaf.prefix.is_prefix_of(key) {
+            return self.insert_reshaping(rank, at, added, key_of);
+        }
+        let head = leaf.head(key);
+        leaf.cells.insert(at, Cell { head, number: added });
+        if let Some(index) = self.filtered(rank) {
+            self.leaves[index].note_insert(head);
+        }
+    }
+
+    /// An insertion that may change the prefix of its leaf, or split the leaf.
+    #[inline(never)]
+    fn insert_reshaping(&mut self, rank: usize, at: usize, added: u32, key_of: KeyOf<'_, '_>) {
         let leaf = self.leaf_mut(rank);
         if leaf.cells.len() < LEAF {
-            let prefix = leaf.prefix.len();
             leaf.insert(at, added, key_of);
             if let Some(index) = self.filtered(rank) {
-                self.leaves[index].note_insert(at, prefix);
+                self.leaves[index].refill_filter();
             }
             return;
         }
@@ -176,7 +187,10 @@ impl Order {
         if self.root.cells.is_empty() {
             return 0;
         }
-        let found = self.root.search(key, false, &|index| &self.leaves[index as usize].bound);
+        let found = self.root.search(key, &|index| &self.leaves[index as usize].bound, |cells, head| {
+            count_near(cells, head, self.finger)
+                .unwrap_or_else(|| cells.partition_point(|cell| cell.head < head))
+        });
         found.map_or_else(|missing| missing, |at| at + 1)
     }
 
@@ -188,19 +202,15 @@ impl Order {
         }
     }
 
-    #[inline]
-    const fn is_large(&self) -> bool {
-        self.leaves.len() > CACHED_LEAVES
-    }
-
     /// The index of a leaf whose filter is in use. The first leaf has none, and a small index does not keep them up to date.
     #[inline]
     fn filtered(&self, rank: usize) -> Option<usize> {
         rank.checked_sub(1)
-            .filter(|_| HAS_FILTERS && self.is_large())
+            .filter(|_| HAS_FILTERS && self.leaves.len() > CACHED_LEAVES)
             .map(|at| self.root.cells[at].number as usize)
     }
 
+    #[inline]
     fn leaf_mut(&mut self, rank: usize) -> &mut Node {
         match rank.checked_sub(1) {
             Some(at) => &mut self.leaves[self.root.cells[at].number as usize].node,
@@ -260,24 +270,33 @@ impl Node {
         head(key.get(self.prefix.len()..).unwrap_or_default())
     }
 
-    fn search(&self, key: &[u8], is_uncached: bool, key_of: KeyOf<'_, '_>) -> Result<usize, usize> {
+    /// `count` returns the number of cells below a head.
+    #[inline]
+    fn search(
+        &self,
+        key: &[u8],
+        key_of: KeyOf<'_, '_>,
+        count: impl FnOnce(&[Cell], u64) -> usize,
+    ) -> Result<usize, usize> {
         if !self.prefix.is_prefix_of(key) {
             return Err(if *key < *self.prefix { 0 } else { self.cells.len() });
         }
-        let head = head(&key[self.prefix.len()..]);
-        let first = if is_uncached {
-            count_below(&self.cells, head)
+        let head = self.head(key);
+        let first = count(&self.cells, head);
+        if self.cells.get(first).is_some_and(|cell| cell.head == head) {
+            self.search_ties(first, key, key_of)
         } else {
-            self.cells.partition_point(|cell| cell.head < head)
-        };
-        let ties = match self.cells[first..] {
-            [_, second, ..] if second.head == head => {
-                self.cells[first..].partition_point(|cell| cell.head == head)
-            }
-            [only, ..] if only.head == head => 1,
-            _ => return Err(first),
-        };
-        let found = self.cells[first..first + ties].binary_search_by(|cell| key_of(cell.number).cmp(key));
+            Err(first)
+        }
+    }
+
+    /// Compares whole keys, among the cells that have the head of cell `first`.
+    #[inline(never)]
+    fn search_ties(&self, first: usize, key: &[u8], key_of: KeyOf<'_, '_>) -> Result<usize, usize> {
+        let cells = &self.cells[first..];
+        let is_tied = |cell: &Cell| cell.head == cells[0].head;
+        let ties = if cells.get(1).is_some_and(is_tied) { cells.partition_point(is_tied) } else { 1 };
+        let found = cells[..ties].binary_search_by(|cell| key_of(cell.number).cmp(key));
         found.map(|at| first + at).map_err(|at| first + at)
     }
 
@@ -321,20 +340,32 @@ impl Node {
     }
 }
 
+/// The number of sorted cells below `head`, if it is `near` or a little more.
+#[inline]
+fn count_near(cells: &[Cell], head: u64, near: usize) -> Option<usize> {
+    let Some([before, between @ .., after]) = cells.get(near.checked_sub(1)?..)?.first_chunk::<5>() else {
+        return (cells.last()?.head < head).then_some(cells.len());
+    };
+    // One comparison for both ends, because the processor could not predict either.
+    (after.head.wrapping_sub(head) < after.head - before.head)
+        .then(|| near + between.iter().map(|cell| usize::from(cell.head < head)).sum::<usize>())
+}
+
 /// The number of sorted cells below `head`.
 ///
-/// Each round compares seven cells that do not depend on each other. The processor loads them together, so a search
+/// It finds a group of 16 cells, then of four, then the cell. The loads of one round do not depend on each other. So a search
 /// waits for memory about twice, where a binary search would wait five times.
 #[inline]
-fn count_below(mut cells: &[Cell], head: u64) -> usize {
-    let mut skipped = 0;
-    while cells.len() >= 8 {
-        let step = cells.len() / 8;
-        let below = (1..8).map(|part| usize::from(cells[part * step - 1].head < head)).sum::<usize>();
-        cells = &cells[below * step..if below == 7 { cells.len() } else { (below + 1) * step }];
-        skipped += below * step;
+fn count_below(cells: &[Cell], head: u64) -> usize {
+    let is_below = |cell: &Cell| cell.head < head;
+    if cells.last().is_none_or(is_below) {
+        return cells.len();
     }
-    skipped + cells.iter().map(|cell| usize::from(cell.head < head)).sum::<usize>()
+    let Some(last) = cells.len().checked_sub(16) else { return cells.partition_point(is_below) };
+    let group = last.min(16 * cells.as_chunks::<16>().0.iter().filter(|group| is_below(&group[15])).count());
+    let fours = cells[group..group + 16].as_chunks::<4>().0;
+    let four = fours[..3].iter().filter(|four| is_below(&four[3])).count();
+    group + 4 * four + fours[four][..3].iter().filter(|cell| is_below(cell)).count()
 }
 
 #[inline]
@@ -377,10 +408,12 @@ mod tests {
     }
 
     properties! {
-        fn the_wide_search_agrees_with_a_binary_search(cells: Vec<u8>, head: u8) -> bool {
+        fn the_fast_searches_agree_with_a_binary_search(cells: Vec<u8>, head: u8) -> bool {
             let mut cells: Vec<Cell> = cells.into_iter().map(|head| Cell { head: head.into(), number: 0 }).collect();
             cells.sort_unstable_by_key(|cell| cell.head);
-            count_below(&cells, head.into()) == cells.partition_point(|cell| cell.head < head.into())
+            let count = cells.partition_point(|cell| cell.head < head.into());
+            count_below(&cells, head.into()) == count
+                && (0..cells.len() + 3).all(|near| count_near(&cells, head.into(), near).is_none_or(|found| found == count))
         }
 
         fn it_agrees_with_a_sorted_map(keys: Vec<Key>, steps: Vec<u32>) -> bool {

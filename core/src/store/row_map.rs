@@ -3,6 +3,7 @@
 use alloc::vec::Vec;
 use core::ops::{Index, IndexMut};
 
+use crate::gather::push_with;
 use crate::row::RowKey;
 use crate::store::order::{Cursor, Order, Position};
 
@@ -29,6 +30,11 @@ impl<V> RowMap<V> {
     /// The number of a row, or the position at which to insert it.
     #[inline]
     pub(crate) fn find(&self, key: &RowKey) -> Result<u32, Position> {
+        if self.rows.is_empty() { Err(Position::default()) } else { self.search(key) }
+    }
+
+    #[inline]
+    fn search(&self, key: &RowKey) -> Result<u32, Position> {
         if let Some(number) = self.newest(key).or_else(|| self.find_in_few(key)?) {
             return Ok(number);
         }
@@ -67,13 +73,13 @@ impl<V> RowMap<V> {
 
     /// Adds a row where [`RowMap::find`] reported it as missing, and returns its number.
     #[inline]
-    pub(crate) fn insert(&mut self, missing: Position, key: RowKey, value: V) -> u32 {
+    pub(crate) fn insert(&mut self, missing: Position, row: impl FnOnce() -> (RowKey, V)) -> u32 {
         let number = u32::try_from(self.rows.len()).expect("fewer than 2^32 rows fit in memory");
         // Rows are large, so a small map grows in larger steps than a vector would.
         if self.rows.len() == self.rows.capacity() && self.rows.len() < 1024 {
             self.rows.reserve(3 * self.rows.len());
         }
-        self.rows.push((key, value));
+        push_with(&mut self.rows, row);
         match number {
             0 => self.order.insert_first(self.rows[0].0.as_bytes()),
             _ => self.order.insert(missing, number, &|number| self.rows[number as usize].0.as_bytes()),

@@ -165,9 +165,13 @@ impl LiveTree {
 
     /// The marks and nodes for a commit that changes `dots`.
     pub(crate) fn changes(&self, dots: impl Iterator<Item = Dot>) -> TreeChanges {
-        let mut last = None;
-        let touched =
-            gather(dots.map(|dot| block_of(&dot)).filter(|block| last.replace(*block) != Some(*block)));
+        let (mut touched, mut last) = (BTreeSet::new(), None);
+        dots.map(|dot| block_of(&dot)).for_each(|block| {
+            if last != Some(block) {
+                last = Some(block);
+                touched.insert(block);
+            }
+        });
         let is_marked = |block: &&Block| self.marked.contains(*block);
         let unmarked = self.odd.difference(&touched).filter(is_marked).copied().collect();
         let marked = self.odd.union(&touched).filter(|block| !is_marked(block)).copied().collect();

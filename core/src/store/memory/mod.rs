@@ -89,7 +89,7 @@ impl MemoryStore {
     /// Does the same as [`Self::apply_changes`], without encoding and parsing.
     fn apply_layer(&mut self, layer: &Layer) {
         let has_plain_dots = !self.plain[Table::Dots as usize].is_empty();
-        layer.dots.iter().for_each(|(dot, row)| {
+        layer.dots.iter().filter(|(_, row)| *row == DEAD || has_plain_dots).for_each(|(dot, row)| {
             if row == DEAD {
                 self.dots.remove(&dot);
             }
@@ -104,7 +104,7 @@ impl MemoryStore {
         for (key, _) in layer.changes_of(Table::Log) {
             self.share_delta(key, layer, &mut shared);
         }
-        let mut numbers = alloc::vec![0; layer.rows.len()];
+        let mut numbers = alloc::vec![DEAD; layer.rows.len()];
         // In the order of writing. The records of consecutive dots then lie together, and the hash tree reads them so.
         for (shared, row) in shared.into_iter().zip(0..) {
             let key = layer.rows.key(row).as_bytes();
@@ -119,7 +119,14 @@ impl MemoryStore {
                     continue;
                 }
             };
-            numbers[row as usize] = self.put_record(key, record);
+            numbers[row as usize] = self.records.add(record);
+        }
+        // In the order of keys, so that each leaf of the index enters the processor's cache once.
+        for row in layer.rows.numbers() {
+            let number = &mut numbers[row as usize];
+            if *number != DEAD {
+                *number = self.index_record(layer.rows.key(row).as_bytes(), *number);
+            }
         }
         layer.dots.iter().filter(|(_, row)| *row != DEAD).for_each(|(dot, row)| {
             self.dots.insert(dot, numbers[row as usize]);
@@ -140,7 +147,10 @@ impl MemoryStore {
         }
         let delta = self.records.share(Arc::clone(&value), start, puts);
         self.shared.insert(key.to_vec(), delta);
-        let mut live = layer.dots.seqs_from(start.dot(0)).peekable();
+        let mut live = Vec::with_capacity(puts);
+        let last = start.first.seq.saturating_add(start.len.saturating_sub(1));
+        layer.dots.blocks_within(start.first, last).for_each(|block| live.extend(block));
+        let mut live = live.into_iter().peekable();
         for _ in 0..puts {
             // The delta is the end of the value.
             let at = u32::try_from(value.len() - rest.len()).ok()?;
@@ -199,29 +209,30 @@ impl MemoryStore {
             |all: &Vec<StoredEntry<'_>>| !all.is_empty() && all.windows(2).all(|two| two[0].dot < two[1].dot);
         if let Some(entries) = entries.ok().filter(is_row) {
             let record = self.records.pack(key, &entries);
-            self.put_record(key, record);
+            let added = self.records.add(record);
+            self.index_record(key, added);
         } else {
             self.remove_row(key);
             self.put_plain(Table::Rows, key, value);
         }
     }
 
-    fn put_record(&mut self, key: &[u8], record: Record) -> u32 {
+    /// Makes a new record the row of a key, and returns its number. A row that exists keeps its number, for its dots.
+    fn index_record(&mut self, key: &[u8], added: u32) -> u32 {
         let number = match self.find_row(key) {
             Ok(position) => {
-                let number = self.rows.number(position);
+                let (number, record) = (self.rows.number(position), self.records.remove(added));
                 let before = self.records.replace(number, record);
                 self.detach_dots(number, &before, true);
                 number
             }
             Err(missing) => {
                 self.remove_plain(Table::Rows, key);
-                let number = self.records.add(record);
                 let records = &self.records;
-                self.rows.insert(missing, number, &|other| {
-                    if other == number { key } else { records.key(records.get(other)) }
+                self.rows.insert(missing, added, &|other| {
+                    if other == added { key } else { records.key(records.get(other)) }
                 });
-                number
+                added
             }
         };
         self.records.note_use(number);

@@ -75,6 +75,7 @@ impl Records {
         &self.shelves[number as usize / SHELF][number as usize % SHELF]
     }
 
+    #[inline]
     pub(super) fn add(&mut self, record: Record) -> u32 {
         if let Some(number) = self.free.pop() {
             self.replace(number, record);
@@ -185,6 +186,7 @@ impl Records {
         (hash != INSIDE).then_some(Record { hash, body: Body::Shared { delta, at } })
     }
 
+    #[inline]
     pub(super) fn note_use(&mut self, number: u32) {
         if let Body::Shared { delta, .. } = self.get(number).body {
             self.deltas[delta as usize].as_mut().expect(INTACT).records.push(number);
