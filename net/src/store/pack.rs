@@ -68,8 +68,7 @@ impl Unpacker {
     fn read(&mut self, bytes: &[u8], end: Option<&[u8]>) -> Option<bool> {
         let has_runs = bytes.first() == Some(&HAS_RUNS);
         let mut rest = bytes.get(self.at.max(has_runs.into())..)?;
-        let (key_shared, key_rest) = (take_number(&mut rest)?, take_number(&mut rest)?);
-        let (value_shared, value_rest) = (take_number(&mut rest)?, take_number(&mut rest)?);
+        let [key_shared, key_rest, value_shared, value_rest] = take_four(&mut rest)?;
         let run = if has_runs { take_number(&mut rest)? } else { 0 };
         let gap = if run > 0 { take_number(&mut rest)? } else { 0 };
         let (key, rest) = rest.split_at_checked(key_rest)?;
@@ -142,8 +141,11 @@ impl Packer {
             self.bytes.reserve(self.room.0);
             self.bytes.push(HAS_RUNS);
         }
-        for number in [key_shared, key_rest.len(), value_shared, value_rest.len() - run, run] {
-            put_number(&mut self.bytes, number);
+        let numbers = [key_shared, key_rest.len(), value_shared, value_rest.len() - run, run];
+        if numbers.iter().all(|number| *number < 0x80) {
+            self.bytes.extend_from_slice(&numbers.map(|number| number.to_le_bytes()[0]));
+        } else {
+            numbers.into_iter().for_each(|number| put_number(&mut self.bytes, number));
         }
         if run > 0 {
             put_number(&mut self.bytes, gap);
@@ -237,8 +239,21 @@ fn shared(one: &[u8], other: &[u8]) -> usize {
 
 /// Returns the offset and the length of the first run of at least four bytes in which two values agree, or zeros.
 fn shared_run(one: &[u8], other: &[u8]) -> (usize, usize) {
-    let gap = one.windows(4).zip(other.windows(4)).take(RUN_GAP).position(|(one, other)| one == other);
+    let mut from = 0;
+    // Hashes rarely agree in any byte, so eight bytes are passed at once.
+    while let (..RUN_GAP, Some(one), Some(other)) =
+        (from, one[from..].first_chunk(), other[from..].first_chunk())
+        && !has_zero_byte(u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other))
+    {
+        from += 8;
+    }
+    let gap = (from..RUN_GAP.min(one.len().min(other.len()).saturating_sub(3)))
+        .find(|at| one[*at..at + 4] == other[*at..at + 4]);
     gap.map_or((0, 0), |gap| (gap, shared(&one[gap..], &other[gap..])))
+}
+
+const fn has_zero_byte(word: u64) -> bool {
+    word.wrapping_sub(0x0101_0101_0101_0101) & !word & 0x8080_8080_8080_8080 != 0
 }
 
 fn put_number(bytes: &mut Vec<u8>, mut number: usize) {
@@ -249,6 +264,18 @@ fn put_number(bytes: &mut Vec<u8>, mut number: usize) {
     bytes.push(number.to_le_bytes()[0]);
 }
 
+#[inline]
+fn take_four(bytes: &mut &[u8]) -> Option<[usize; 4]> {
+    match bytes.split_first_chunk()? {
+        (&[a @ ..0x80, b @ ..0x80, c @ ..0x80, d @ ..0x80], rest) => {
+            *bytes = rest;
+            Some([a.into(), b.into(), c.into(), d.into()])
+        }
+        _ => Some([take_number(bytes)?, take_number(bytes)?, take_number(bytes)?, take_number(bytes)?]),
+    }
+}
+
+#[inline]
 fn take_number(bytes: &mut &[u8]) -> Option<usize> {
     let mut number = 0;
     for shift in [0, 7, 14, 21, 28] {
@@ -335,6 +362,16 @@ mod tests {
             }
         }
         assert!((0..bytes.len()).all(|length| unpacked(&last, &bytes[..length]).is_err()));
+    }
+
+    #[test]
+    fn a_run_is_found_at_each_offset_within_reach() {
+        for (gap, run, after) in (0..40).flat_map(|gap| [(gap, 3, 9), (gap, 4, 0), (gap, 4, 9), (gap, 20, 1)])
+        {
+            let value = |byte: u8| [vec![byte; gap], vec![7; run], vec![byte; after]].concat();
+            let wanted = if gap < RUN_GAP && run >= 4 { (gap, run) } else { (0, 0) };
+            assert_eq!(shared_run(&value(1), &value(0x81)), wanted);
+        }
     }
 
     properties! {
