@@ -355,7 +355,7 @@ impl<S: Store> Overlay<S> {
             },
         };
         let number = self.open.add_row(position, key);
-        self.open.set_row(number, row);
+        self.open.set_row(number, row).has_existed = true;
         Ok(number)
     }
 

@@ -171,7 +171,9 @@ impl DotMap {
         Some(number)
     }
 
-    /// The seqs of a replica from a dot up to `last`, with their numbers. A vector takes a whole block several times faster than single seqs.
+    /// The seqs of a replica from a dot up to `last`, with their numbers.
+    ///
+    /// A vector takes a whole block several times faster than single seqs.
     pub(crate) fn blocks_within(
         &self,
         first: Dot,

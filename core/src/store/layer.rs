@@ -75,6 +75,8 @@ pub(crate) struct Slot {
     pub(crate) origin: Option<Origin>,
     /// The row has one local entry, whose content hash is not computed yet. Many such entries are overwritten first.
     pub(crate) is_unhashed: bool,
+    /// The row existed before this layer. It is only a hint for the store.
+    pub(crate) has_existed: bool,
 }
 
 impl Slot {

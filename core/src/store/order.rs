@@ -135,6 +135,10 @@ impl Order {
         }
         let index = u32::try_from(self.leaves.len()).expect("there are fewer leaves than numbers");
         let bound = key_of(right.cells[0].number).into();
+        // Leaves are large, so doubling the vector would waste up to two bytes for each number.
+        if self.leaves.len() == self.leaves.capacity() {
+            self.leaves.reserve_exact(self.leaves.len() / 4 + 4);
+        }
         self.leaves.push(Leaf { bound, node: right, filter: Filter::default() });
         self.root.insert(rank, index, &|index| &self.leaves[index as usize].bound);
         if HAS_FILTERS && self.leaves.len() == CACHED_LEAVES + 1 {

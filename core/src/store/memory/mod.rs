@@ -119,12 +119,15 @@ impl MemoryStore {
                     continue;
                 }
             };
-            numbers[row as usize] = self.records.add(record);
+            let added = self.records.add(record);
+            // A replacement frees its spare record at once, for the next row.
+            numbers[row as usize] =
+                if layer.rows[row].has_existed { self.index_record(key, added) } else { added };
         }
-        // In the order of keys, so that each leaf of the index enters the processor's cache once.
+        // New rows follow in the order of keys, so that each leaf of the index enters the processor's cache once.
         for row in layer.rows.numbers() {
             let number = &mut numbers[row as usize];
-            if *number != DEAD {
+            if *number != DEAD && !layer.rows[row].has_existed {
                 *number = self.index_record(layer.rows.key(row).as_bytes(), *number);
             }
         }

@@ -190,6 +190,29 @@ fn rows_in_any_order_are_found_and_not_stored_as_plain_bytes() {
     }
 }
 
+/// Records were made for all rows of a commit before any was indexed. So each overwritten row left a spare record behind.
+#[test]
+fn overwritten_rows_leave_one_spare_record_and_a_wrong_hint_changes_no_data() {
+    let commit = |round: u8, has_existed| {
+        let mut layer = Layer::default();
+        for row in 0..50 {
+            let (key, entry) = (row_key(row), entry(row, round, row.into(), 0));
+            let number = layer.add_row(layer.rows.find(&key).unwrap_err(), &key);
+            layer.put_dot(entry.dot, number);
+            layer.fill_row(number, entry).has_existed = has_existed;
+        }
+        Commit { id: 0, changes: Changes::of(Arc::new(layer)), merge: None }
+    };
+    let (mut store, mut misled) = (MemoryStore::new(), MemoryStore::new());
+    for round in 0..2 {
+        store.apply(&commit(round, round > 0)).unwrap();
+        misled.apply(&commit(round, round == 0)).unwrap();
+        assert_eq!(store, misled);
+    }
+    let record = store.records.get(0).clone();
+    assert_eq!([store.records.add(record.clone()), store.records.add(record)], [50, 51]);
+}
+
 /// A commit of the engine takes a shortcut into the store, on which rows share their bytes with the log. Its result must be
 /// that of the same commit as bytes, also after the deltas have left the log.
 #[test]
