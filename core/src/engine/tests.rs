@@ -380,6 +380,23 @@ fn an_owner_knows_its_own_head_while_it_writes() {
     assert_eq!(pair.engines[0].replica(), own);
 }
 
+/// A catch-up can stop between two frames. The old id then ends at a head that is older than the stored signature.
+#[test]
+fn a_rename_after_a_partial_catch_up_leaves_a_signed_head() {
+    let mut pair = cloned(1 << 20, 4);
+    let space = &mut pair.engines[1].space;
+    let (old, seq) = (space.replica().unwrap(), space.own.published.unpublished()[0].0);
+    space.mark_published(seq);
+    let YouWere { mut head, .. } = YouWere::of(&old, space.heads.get(&old).unwrap());
+    head.seq += 1;
+    head.signature =
+        space.identity.sign(&crate::identity::signed_head(&space.id, &old, head.seq, &head.chain));
+    space.check_head(&head, &Default::default()).unwrap();
+    let kept = YouWere::of(&old, space.heads.get(&old).unwrap()).head;
+    assert_eq!((space.stats.renames, kept.seq), (1, seq));
+    assert!(space.is_signed(&kept));
+}
+
 /// A device that is offline for months tracks only a bounded number of unpublished deltas, and still syncs without a fork.
 #[test]
 fn tracking_of_unpublished_deltas_is_bounded() {
