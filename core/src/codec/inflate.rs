@@ -27,7 +27,8 @@ fn with_miniz(stream: &[u8], into: &mut [u8]) -> bool {
 fn with_fdeflate(stream: &[u8], into: &mut [u8]) -> bool {
     let (mut inflater, mut filled) = (fdeflate::Decompressor::new(), 0);
     inflater.ignore_adler32();
-    // It reads only zlib streams, so it gets a header and four bytes for a checksum. It must need the last of them.
+    // It reads only zlib streams, so it gets a header and four bytes for a checksum.
+    // If it finishes before the fourth byte, the stream has trailing bytes.
     for mut part in [&[0x78, 1], stream, &[0; 3], &[0]] {
         while !part.is_empty() {
             let read = inflater.read(part, into, filled, false).ok();

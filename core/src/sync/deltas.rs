@@ -299,7 +299,7 @@ impl<'a, S: Store> Linker<'a, S> {
             let (key, payload) = match row {
                 Row::Key(key) => (key, payload),
                 Row::Hashed(stem, mentions) => {
-                    // It may mention the puts before it.
+                    // A hashed row may mention earlier puts of this delta.
                     note(self, &puts);
                     let (key, payload) = self.hashed(names, stem, mentions, payload)?;
                     (&{ key }, &{ payload })

@@ -240,7 +240,7 @@ fn shared(one: &[u8], other: &[u8]) -> usize {
 /// Returns the offset and the length of the first run of at least four bytes in which two values agree, or zeros.
 fn shared_run(one: &[u8], other: &[u8]) -> (usize, usize) {
     let mut from = 0;
-    // Hashes rarely agree in any byte, so eight bytes are passed at once.
+    // Hashes rarely agree in any byte, so the search skips eight bytes at a time.
     while let (..RUN_GAP, Some(one), Some(other)) =
         (from, one[from..].first_chunk(), other[from..].first_chunk())
         && !has_zero_byte(u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other))
