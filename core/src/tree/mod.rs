@@ -125,7 +125,7 @@ fn top_node(depth: usize, nodes: &[([u8; 32], [u8; 32])]) -> [u8; 32] {
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "masked to four bits")]
-const fn nibble(bits: u64) -> u8 {
+pub(crate) const fn nibble(bits: u64) -> u8 {
     (bits & 15) as u8
 }
 

@@ -42,8 +42,10 @@ impl LiveTree {
     /// How many nodes are kept.
     fn node_count<S: Store>(&self, store: &S) -> Result<u64, StoreError> {
         let mut count = self.unsaved.values().flatten().count() as u64;
+        // Ranges sort as their keys do.
+        let unsaved: Vec<_> = self.unsaved.keys().map(Range::key).collect();
         store.scan(Table::Tree, &[NODE], &mut |key, _| {
-            count += u64::from(!self.unsaved.contains_key(key));
+            count += u64::from(unsaved.binary_search_by(|other| other[..].cmp(key)).is_err());
             ControlFlow::Continue(())
         })?;
         Ok(count)

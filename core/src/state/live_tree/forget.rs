@@ -25,7 +25,7 @@ impl LiveTree {
             let former = Range { bits, ..*top };
             former.children().skip(1).try_for_each(|(_, child)| self.forget(store, child))?;
             if self.node(store, &former)?.is_some() {
-                self.keep(&former, None);
+                self.unsaved.insert(former, None);
             }
         }
         Ok(())
@@ -37,7 +37,7 @@ impl LiveTree {
         if !self.is_leaf(&node) {
             range.children().try_for_each(|(_, child)| self.forget(store, child))?;
         }
-        self.keep(&range, None);
+        self.unsaved.insert(range, None);
         Ok(())
     }
 }

@@ -19,7 +19,7 @@ mod tests;
 
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
-use core::ops::{Bound, ControlFlow};
+use core::ops::ControlFlow;
 
 use crate::codec::number;
 use crate::gather::gather;
@@ -80,17 +80,18 @@ fn mark_key((replica, block): &Block) -> Vec<u8> {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TreeChanges {
     touched: BTreeSet<Block>,
-    marked: Vec<Block>,
-    unmarked: Vec<Block>,
-    nodes: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+    /// Whether each of these blocks gets a mark or loses it.
+    marks: Vec<(Block, bool)>,
+    nodes: Vec<(Range, Option<LiveNode>)>,
 }
 
 impl TreeChanges {
     /// Keys and values for the commit.
     pub(crate) fn rows(&self) -> impl Iterator<Item = (Vec<u8>, Option<Vec<u8>>)> + '_ {
-        let marked = self.marked.iter().map(|block| (mark_key(block), Some(Vec::new())));
-        let unmarked = self.unmarked.iter().map(|block| (mark_key(block), None));
-        marked.chain(unmarked).chain(self.nodes.iter().cloned())
+        let marks = self.marks.iter().map(|(block, is_marked)| (mark_key(block), is_marked.then(Vec::new)));
+        marks.chain(
+            self.nodes.iter().map(|(range, node)| (range.key().into(), node.map(|node| node.encode()))),
+        )
     }
 
     /// Replicas whose live dots change.
@@ -108,27 +109,24 @@ pub(crate) struct LiveTree {
     most_live: usize,
     /// Blocks whose nodes are out of date.
     stale: BTreeSet<Block>,
-    /// Blocks with a mark in the store.
-    marked: BTreeSet<Block>,
-    /// Blocks that are stale or marked, but not both. The next commit corrects their marks.
-    odd: BTreeSet<Block>,
+    /// Blocks that are stale without a mark in the store, or marked without being stale. The next commit corrects them.
+    mismarked: BTreeSet<Block>,
     /// Computed nodes that are not stored yet. `None` removes a node.
-    unsaved: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    unsaved: BTreeMap<Range, Option<LiveNode>>,
 }
 
 impl LiveTree {
     /// Reads the marks.
     pub(crate) fn open<S: Store>(store: &S, leaf_dots: usize) -> Result<Self, StoreError> {
-        let mut marked = BTreeSet::new();
+        let mut stale = BTreeSet::new();
         try_scan(|visit| store.scan(Table::Tree, &[MARK], visit), &mut |key, _| {
             let Some(mark) = key.strip_prefix(&[MARK]) else { return Ok(false) };
             // A mark has the form of a dot.
             let Dot { replica, seq: block } = Dot::from_bytes(mark).ok_or_else(malformed)?;
-            marked.insert((replica, block));
+            stale.insert((replica, block));
             Ok(true)
         })?;
-        let (stale, odd, unsaved) = (marked.clone(), BTreeSet::new(), BTreeMap::new());
-        Ok(Self { leaf_dots, most_live: 0, stale, marked, odd, unsaved })
+        Ok(Self { leaf_dots, most_live: 0, stale, mismarked: BTreeSet::new(), unsaved: BTreeMap::new() })
     }
 
     /// For a store without a tree: marks every block that has a dot as stale.
@@ -138,8 +136,7 @@ impl LiveTree {
             stale.extend(Dot::from_bytes(key).as_ref().map(block_of));
             ControlFlow::Continue(())
         })?;
-        let (marked, odd, unsaved) = (BTreeSet::new(), stale.clone(), BTreeMap::new());
-        Ok(Self { leaf_dots, most_live: 0, stale, marked, odd, unsaved })
+        Ok(Self { leaf_dots, most_live: 0, mismarked: stale.clone(), stale, unsaved: BTreeMap::new() })
     }
 
     /// Most live dots in a leaf.
@@ -149,12 +146,8 @@ impl LiveTree {
 
     /// Reads the marks that a merge has stored. Returns their replicas.
     pub(crate) fn reload<S: Store>(&mut self, store: &S) -> Result<BTreeSet<ReplicaId>, StoreError> {
-        let marked = Self::open(store, self.leaf_dots)?.marked;
-        for block in &marked {
-            self.marked.insert(*block);
-            self.stale.insert(*block);
-            self.compare(*block);
-        }
+        let marked = Self::open(store, self.leaf_dots)?.stale;
+        marked.iter().for_each(|block| self.on_touched(*block));
         Ok(gather(marked.into_iter().map(|(replica, _)| replica)))
     }
 
@@ -172,40 +165,37 @@ impl LiveTree {
                 touched.insert(block);
             }
         });
-        let is_marked = |block: &&Block| self.marked.contains(*block);
-        let unmarked = self.odd.difference(&touched).filter(is_marked).copied().collect();
-        let marked = self.odd.union(&touched).filter(|block| !is_marked(block)).copied().collect();
-        let nodes = self.unsaved.iter().map(|(key, node)| (key.clone(), node.clone())).collect();
-        TreeChanges { touched, marked, unmarked, nodes }
+        let marks = self.mismarked.union(&touched).filter_map(|block| {
+            let is_stale = self.stale.contains(block);
+            let (is_marked, needs_mark) =
+                (is_stale != self.mismarked.contains(block), is_stale || touched.contains(block));
+            (is_marked != needs_mark).then_some((*block, needs_mark))
+        });
+        let nodes = self.unsaved.iter().map(|(range, node)| (*range, *node)).collect();
+        TreeChanges { marks: marks.collect(), touched, nodes }
     }
 
-    /// The commit is durable.
+    /// The commit is durable. A root may have been computed while it was in flight.
     pub(crate) fn persisted(&mut self, changes: TreeChanges) {
-        for (key, node) in changes.nodes {
-            // It may have been computed again since.
-            if self.unsaved.get(&key) == Some(&node) {
-                self.unsaved.remove(&key);
+        for (range, node) in changes.nodes {
+            if self.unsaved.get(&range) == Some(&node) {
+                self.unsaved.remove(&range);
             }
         }
-        for block in changes.marked {
-            self.marked.insert(block);
-            self.compare(block);
-        }
-        for block in changes.unmarked {
-            self.marked.remove(&block);
-            self.compare(block);
-        }
-        for block in changes.touched {
-            self.stale.insert(block);
-            self.compare(block);
-        }
+        changes.marks.into_iter().for_each(|(block, _)| self.toggle_mismarked(block));
+        changes.touched.into_iter().for_each(|block| self.on_touched(block));
     }
 
-    fn compare(&mut self, block: Block) {
-        if self.stale.contains(&block) == self.marked.contains(&block) {
-            self.odd.remove(&block);
-        } else {
-            self.odd.insert(block);
+    /// A commit has changed the dots of a block, and has left it with a mark.
+    fn on_touched(&mut self, block: Block) {
+        self.stale.insert(block);
+        self.mismarked.remove(&block);
+    }
+
+    /// Call this when a block gets or loses its mark, or is no longer stale.
+    fn toggle_mismarked(&mut self, block: Block) {
+        if !self.mismarked.insert(block) {
+            self.mismarked.remove(&block);
         }
     }
 
@@ -224,7 +214,7 @@ impl LiveTree {
         let node = self.refresh(store, top, self.node(store, &top)?, &blocks, false)?;
         for block in blocks {
             self.stale.remove(&(*replica, block));
-            self.compare((*replica, block));
+            self.toggle_mismarked((*replica, block));
         }
         let live = node.map_or(0, |node| usize::try_from(node.count).unwrap_or(usize::MAX));
         self.most_live = self.most_live.max(live.min(MARKS));
@@ -242,12 +232,10 @@ impl LiveTree {
 
     /// An up-to-date node. `None` if no dot is live there, or if an ancestor is a leaf.
     pub(crate) fn node<S: Store>(&self, store: &S, range: &Range) -> Result<Option<LiveNode>, StoreError> {
-        let key = range.key();
-        let value = match self.unsaved.get(&key) {
-            Some(value) => value.clone(),
-            None => store.get(Table::Tree, &key)?,
-        };
-        value.map(|value| LiveNode::decode(&value)).transpose()
+        match self.unsaved.get(range) {
+            Some(node) => Ok(*node),
+            None => store.get(Table::Tree, &range.key())?.map(|value| LiveNode::decode(&value)).transpose(),
+        }
     }
 
     /// The [node](Self::node) of each child. Their keys differ only in the last four bits, so one scan finds them.
@@ -257,19 +245,16 @@ impl LiveTree {
         range: Range,
     ) -> Result<[Option<LiveNode>; 1 << RADIX_BITS], StoreError> {
         let mut nodes = [None; 1 << RADIX_BITS];
-        let Some(first) = range.children().next().map(|(_, child)| child.key()) else { return Ok(nodes) };
-        let (lowest, stem) = first.split_last().expect("a key has an index");
-        let mut read = |key: &[u8], value: Option<&[u8]>| {
-            let Some([last]) = key.strip_prefix(stem) else { return Ok(false) };
+        let Some((_, first)) = range.children().next() else { return Ok(nodes) };
+        let start @ [stem @ .., lowest] = first.key();
+        try_scan(|visit| store.scan(Table::Tree, &start, visit), &mut |key, value| {
+            let Some([last]) = key.strip_prefix(&stem) else { return Ok(false) };
             let Some(node) = nodes.get_mut(usize::from(last ^ lowest)) else { return Ok(false) };
-            *node = value.map(LiveNode::decode).transpose()?;
+            *node = Some(LiveNode::decode(value)?);
             Ok(true)
-        };
-        try_scan(|visit| store.scan(Table::Tree, &first, visit), &mut |key, value| read(key, Some(value)))?;
-        for (key, value) in self.unsaved.range::<[u8], _>((Bound::Included(&first[..]), Bound::Unbounded)) {
-            if !read(key, value.as_deref())? {
-                break;
-            }
+        })?;
+        for (child, node) in self.unsaved.range(first..=range.child((1 << RADIX_BITS) - 1)) {
+            nodes[usize::from(tree::nibble(child.index))] = *node;
         }
         Ok(nodes)
     }
@@ -312,10 +297,6 @@ impl LiveTree {
         Ok(children)
     }
 
-    fn keep(&mut self, range: &Range, node: Option<LiveNode>) {
-        self.unsaved.insert(range.key(), node.map(|node| node.encode()));
-    }
-
     /// Updates the `kept` node of a range, given its stale blocks. If the parent was an `inner` node, a missing node has no live dots.
     fn refresh<S: Store>(
         &mut self,
@@ -341,7 +322,7 @@ impl LiveTree {
             }
         };
         if node != kept {
-            self.keep(&range, node);
+            self.unsaved.insert(range, node);
         }
         Ok(node)
     }

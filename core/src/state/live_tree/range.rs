@@ -1,7 +1,5 @@
 //! Aligned ranges of seqs: what the nodes of a live tree cover.
 
-use alloc::vec::Vec;
-
 use super::{BLOCK_BITS, NODE};
 use crate::id::ReplicaId;
 use crate::tree::{self, RADIX_BITS};
@@ -45,12 +43,11 @@ impl Range {
         Self { bits: self.bits - RADIX_BITS, index: self.index << RADIX_BITS | u64::from(child), ..*self }
     }
 
-    pub(super) fn key(&self) -> Vec<u8> {
-        let mut key = Vec::with_capacity(26);
-        key.push(NODE);
-        key.extend_from_slice(self.replica.as_bytes());
-        key.push(self.bits.to_be_bytes()[3]);
-        key.extend_from_slice(&self.index.to_be_bytes());
+    pub(super) fn key(&self) -> [u8; 26] {
+        let mut key = [NODE; 26];
+        key[1..17].copy_from_slice(self.replica.as_bytes());
+        key[17] = self.bits.to_be_bytes()[3];
+        key[18..].copy_from_slice(&self.index.to_be_bytes());
         key
     }
 

@@ -79,7 +79,8 @@ fn commit(store: &mut MemoryStore, tree: &mut LiveTree, put: bool, run: (u8, u16
 }
 
 fn is_right(store: &MemoryStore, tree: &LiveTree, seqs: Seqs) -> Result<(), String> {
-    if !tree.odd.iter().eq(tree.stale.symmetric_difference(&tree.marked)) {
+    let marked = LiveTree::open(store, tree.leaf_dots).unwrap().stale;
+    if !tree.mismarked.iter().eq(tree.stale.symmetric_difference(&marked)) {
         return Err("marks and blocks out of date differ elsewhere than noted".into());
     }
     let tops = (0..2).zip(seqs).map(|(number, seq)| Range::top(replica(number), seq));
@@ -160,6 +161,32 @@ fn a_root_recomputes_only_changed_nodes() {
 }
 
 /// A root may be asked for while a commit is in flight. The next root then needs nodes that no commit has stored.
+#[test]
+fn marks_stay_right_if_a_root_is_computed_during_a_commit() {
+    for (has_marks, is_hashed_before) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut store = MemoryStore::new();
+        let mut tree = LiveTree::open(&store, 256).unwrap();
+        commit(&mut store, &mut tree, true, (0, 1, 999), true);
+        if !has_marks {
+            let marks = tree.stale.iter().map(|block| (Table::Tree, mark_key(block), None));
+            store.apply(&Commit::new(0, marks.collect())).unwrap();
+            tree = LiveTree::over_all_dots(&store, 256).unwrap();
+        }
+        if is_hashed_before {
+            tree.live_root(&store, &replica(0), 1000).unwrap();
+        }
+        let killed = Dot::new(replica(0), 300);
+        let changes = tree.changes([killed].into_iter());
+        let before = tree.live_root(&store, &replica(0), 1000).unwrap();
+        let rows = changes.rows().map(|(key, value)| (Table::Tree, key, value));
+        let rows = rows.chain([(Table::Dots, killed.to_bytes().to_vec(), None)]);
+        store.apply(&Commit::new(0, rows.collect())).unwrap();
+        tree.persisted(changes);
+        assert_eq!(is_right(&store, &tree, [1000, 0]), Ok(()));
+        assert_ne!(tree.live_root(&store, &replica(0), 1000).unwrap(), before);
+    }
+}
+
 #[test]
 fn unsaved_children_hide_the_stored_ones() {
     let mut store = MemoryStore::new();
