@@ -42,11 +42,9 @@ impl<S: Store> Space<S> {
             || (!self.permissions.is_settled() && self.planted.keeps(Rule::RecountFirst))
     }
 
-    /// The published head with its signature. Only a rename needs that, so it is not made for each frame.
     pub(super) fn signed_published_head(&self) -> Option<Head> {
-        let head = self.own.published.head()?;
-        let signature = self.identity.sign(&signed_head(&self.id, &self.replica()?, head.seq, &head.chain));
-        Some(Head { signature, ..head.clone() })
+        let own = self.replica()?;
+        self.own.published.signed(|seq, chain| self.identity.sign(&signed_head(&self.id, &own, seq, chain)))
     }
 
     /// The own head at the end of an unpublished delta, apart from its signature.
@@ -65,12 +63,8 @@ impl<S: Store> Space<S> {
     /// Whether the own history has a chain tag at a seq. `None` if that is no longer known.
     pub(crate) fn own_passes(&mut self, seq: u64, tag: &ChainTag) -> Result<Option<bool>, StoreError> {
         self.seal()?;
-        let (Some(own), published) = (self.replica(), &self.own.published) else { return Ok(None) };
-        if seq >= published.seq() {
-            // All own deltas from there on are known.
-            return Ok(Some(published.ends().any(|end| end == (seq, *tag))));
-        }
-        if let Some(passes) = published.head().and_then(|head| head.passes(seq, tag)) {
+        let Some(own) = self.replica() else { return Ok(None) };
+        if let Some(passes) = self.own.published.passes(seq, tag) {
             return Ok(Some(passes));
         }
         if self.heads.get(&own).is_none_or(|head| seq < head.floor) {

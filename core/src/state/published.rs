@@ -12,7 +12,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::id::{Chain, cut};
+use crate::id::{Chain, Signature, cut};
 use crate::row::{Entry, RowKey};
 use crate::state::heads::Head;
 use crate::state::tags::ChainTag;
@@ -20,7 +20,7 @@ use crate::state::tags::ChainTag;
 /// See the module page.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Published {
-    /// `None` if no delta of this id was ever sent. Its signature may be that of a later head.
+    /// `None` if no delta of this id was ever sent. Its signature is unused: [`Published::signed`] replaces it.
     head: Option<Head>,
     /// The last seq and the chain of each delta above the head.
     unpublished: Vec<(u64, Chain)>,
@@ -50,8 +50,17 @@ impl Published {
         Self { head: None, unpublished, overwritten: Overwritten::new() }
     }
 
-    pub(crate) const fn head(&self) -> Option<&Head> {
-        self.head.as_ref()
+    /// The head, with a new signature of its seq and chain. Only a rename needs one, so none is made for each frame.
+    pub(crate) fn signed(&self, sign: impl FnOnce(u64, &Chain) -> Signature) -> Option<Head> {
+        self.head.clone().map(|head| Head { signature: sign(head.seq, &head.chain), ..head })
+    }
+
+    /// Whether the own history has a chain tag at a seq. `None` if only the log can tell.
+    pub(crate) fn passes(&self, seq: u64, tag: &ChainTag) -> Option<bool> {
+        match &self.head {
+            Some(head) if seq < head.seq => head.passes(seq, tag),
+            _ => Some(self.ends().any(|end| end == (seq, *tag))),
+        }
     }
 
     pub(crate) fn seq(&self) -> u64 {
