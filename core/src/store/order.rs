@@ -417,7 +417,10 @@ mod tests {
             cells.sort_unstable_by_key(|cell| cell.head);
             let count = cells.partition_point(|cell| cell.head < head.into());
             count_below(&cells, head.into()) == count
-                && (0..cells.len() + 3).all(|near| count_near(&cells, head.into(), near).is_none_or(|found| found == count))
+                && (0..cells.len() + 3).all(|near| match count_near(&cells, head.into(), near) {
+                    Some(found) => found == count,
+                    None => near == 0 || near + 4 > cells.len() || !(near..near + 4).contains(&count),
+                })
         }
 
         fn it_agrees_with_a_sorted_map(keys: Vec<Key>, steps: Vec<u32>) -> bool {
