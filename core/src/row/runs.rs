@@ -36,10 +36,10 @@ impl Runs {
 
     /// Adds `first..=last`, joining the runs that it touches.
     pub fn insert_range(&mut self, mut first: u64, mut last: u64) {
-        if let Some(run) =
-            self.0.last_mut().filter(|run| first <= last && first.checked_sub(1) == Some(run.1))
-        {
-            return run.1 = last;
+        match self.0.last_mut() {
+            Some(run) if first <= run.1 || last < first => {}
+            Some(run) if first - 1 == run.1 => return run.1 = last,
+            _ => return self.0.push((first, last)),
         }
         // The runs from `start` to `end` touch the new one and merge with it.
         let start = self.0.partition_point(|run| run.1 < first.saturating_sub(1));
@@ -118,10 +118,10 @@ impl Serialize for Runs {
 
 impl<'de> Deserialize<'de> for Runs {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let pairs = BoundedVec::<(u64, u64), CHUNK_RUNS>::deserialize(deserializer)?;
-        let mut runs = Vec::with_capacity(pairs.len());
+        let mut runs = BoundedVec::<(u64, u64), CHUNK_RUNS>::deserialize(deserializer)?.into_vec();
         let mut next = 0_u64;
-        for (index, (gap, extra)) in pairs.iter().copied().enumerate() {
+        for (index, run) in runs.iter_mut().enumerate() {
+            let (gap, extra) = *run;
             if index > 0 && gap == 0 {
                 return Err(de::Error::custom("runs that touch"));
             }
@@ -130,7 +130,7 @@ impl<'de> Deserialize<'de> for Runs {
             let (Some(first), Some(last)) = (first, last.filter(|last| *last < u64::MAX)) else {
                 return Err(de::Error::custom("a run past the last seq"));
             };
-            runs.push((first, last));
+            *run = (first, last);
             next = last + 1;
         }
         Ok(Self(runs))
