@@ -125,15 +125,16 @@ impl<'a, S: Store> Transaction<'a, S> {
     #[inline]
     fn stage(&mut self, key: RowKey, payload: Option<Payload>) {
         self.recent.push(&key);
-        let mut staged = Staged { is_forced: self.forces && payload.is_some(), is_dropped: false, payload };
+        let is_forced = self.forces && payload.is_some();
         match self.staged.find(&key) {
             Ok(number) => {
                 let before = &mut self.staged[number];
-                staged.is_forced |= before.is_forced;
                 self.dropped -= usize::from(before.is_dropped);
-                *before = staged;
+                *before = Staged { payload, is_forced: is_forced || before.is_forced, is_dropped: false };
             }
-            Err(missing) => drop(self.staged.insert(missing, || (key, staged))),
+            Err(missing) => {
+                self.staged.insert(missing, || (key, Staged { payload, is_forced, is_dropped: false }));
+            }
         }
     }
 

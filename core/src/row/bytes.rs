@@ -106,7 +106,7 @@ fn fill(bytes: &mut [u8], parts: &[&[u8]]) {
 impl From<&[u8]> for Bytes {
     #[inline]
     fn from(bytes: &[u8]) -> Self {
-        Self::join(&[bytes])
+        if bytes.len() <= INLINE { Self::join(&[bytes]) } else { Self::Shared(bytes.into()) }
     }
 }
 

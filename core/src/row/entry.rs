@@ -30,7 +30,7 @@ impl Payload {
     /// Like [`Payload::new`], and does not allocate for a short payload.
     #[inline]
     pub fn from_slice(bytes: &[u8]) -> Option<Self> {
-        Self::join(&[bytes])
+        (bytes.len() <= PAYLOAD_BYTES).then(|| Self(bytes.into()))
     }
 
     #[inline]
@@ -162,13 +162,9 @@ impl Entry {
 
     /// Copies a stored entry of a row, if it matches its hash.
     pub(crate) fn checked(key: &RowKey, stored: StoredEntry<'_>) -> Result<Self, CodecError> {
-        Some(Self::unchecked(stored)).filter(|entry| entry.is_intact(key)).ok_or(CodecError::Malformed)
-    }
-
-    /// Copies a stored entry. The caller must check it before any use, for example with [`Entry::are_intact`].
-    #[inline]
-    pub(crate) fn unchecked(StoredEntry { dot, timestamp, payload, hash }: StoredEntry<'_>) -> Self {
-        Self { dot, timestamp, payload: Payload(payload.into()), hash }
+        let StoredEntry { dot, timestamp, payload, hash } = stored;
+        let entry = Self { dot, timestamp, payload: Payload(payload.into()), hash };
+        if entry.is_intact(key) { Ok(entry) } else { Err(CodecError::Malformed) }
     }
 
     /// Whether each entry matches its hash. It is faster than checking each one.

@@ -21,6 +21,7 @@ pub(crate) struct StoredEntry<'a> {
 }
 
 impl<'a> StoredEntry<'a> {
+    #[cfg_attr(not(target_family = "wasm"), inline)]
     pub(crate) fn take(rest: &mut &'a [u8]) -> Result<Self, CodecError> {
         let dot = Dot::new(ReplicaId::from_bytes(take_array(rest)?), number::take(rest)?);
         let (timestamp, payload) = (u64::from_le_bytes(take_array(rest)?), take_sized(rest)?);

@@ -23,10 +23,10 @@ use crate::store::log::Fate;
 use crate::store::{Store, StoreError, Table};
 
 impl<S: Store> Space<S> {
-    /// Stages an entry. It is durable with the next commit, and visible after the merge.
-    pub(crate) fn stage(&mut self, key: RowKey, entry: Entry) {
-        self.stats.staged += 1;
-        self.stats.bytes_taken += self.intake.stage.add(&mut self.overlay, key, entry) as u64;
+    /// Stages entries. They are durable with the next commit, and visible after the merge.
+    pub(crate) fn stage(&mut self, entries: &[(RowKey, Entry)]) {
+        self.stats.staged += entries.len() as u64;
+        self.stats.bytes_taken += self.intake.stage.add(&mut self.overlay, entries) as u64;
     }
 
     /// Plans a merge for the next commit. Call it only while no commit is in flight.

@@ -11,7 +11,7 @@ use crate::limits::FORKS_BYTES;
 use crate::row::merge::Loss;
 use crate::row::{Entry, RowKey};
 use crate::state::overlay::Overlay;
-use crate::store::format::{KeyedEntry, decode_keyed, malformed};
+use crate::store::format::{decode_keyed, malformed, write_keyed};
 use crate::store::{Store, StoreError, Table};
 
 #[derive(Default)]
@@ -35,7 +35,8 @@ impl ForkLosses {
         entry: &Entry,
         how: Loss,
     ) -> Result<(), StoreError> {
-        let (name, value) = (name(entry), KeyedEntry { key: key.clone(), entry: entry.clone() }.encode());
+        let (name, mut value) = (name(entry), Vec::new());
+        write_keyed(key, entry, &mut value);
         let mut kept = self.bytes.unwrap_or(0);
         if self.bytes.is_none() {
             overlay.scan(Table::Forks, &[], &mut |key, value| {

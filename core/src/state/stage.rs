@@ -8,7 +8,7 @@ use crate::limits::CHUNK_RUNS;
 use crate::row::{DotRuns, DotSet, Entry, RowKey, Runs};
 use crate::state::heads::Heads;
 use crate::state::overlay::Overlay;
-use crate::store::format::{KeyedEntry, decode_keyed, decode_unchecked, malformed};
+use crate::store::format::{decode_keyed, malformed, push_unchecked, split_keyed, write_keyed};
 use crate::store::{Store, StoreError, Table};
 
 /// Most entries in a page, and their bytes.
@@ -33,16 +33,20 @@ pub(crate) struct Page {
 }
 
 impl Stage {
-    /// Stages an entry, and returns its stored size.
-    pub(crate) fn add<S: Store>(&mut self, overlay: &mut Overlay<S>, key: RowKey, entry: Entry) -> usize {
-        self.is_empty = false;
-        let dot = entry.dot;
-        if let Some(usable) = self.usable.as_mut().filter(|_| !self.disputed.contains(&dot)) {
-            usable.insert(dot);
+    /// Stages entries, and returns their stored size.
+    pub(crate) fn add<S: Store>(&mut self, overlay: &mut Overlay<S>, entries: &[(RowKey, Entry)]) -> usize {
+        self.is_empty &= entries.is_empty();
+        let (mut value, mut bytes) = (Vec::new(), 0);
+        for (key, entry) in entries {
+            if let Some(usable) = self.usable.as_mut().filter(|_| !self.disputed.contains(&entry.dot)) {
+                usable.insert(entry.dot);
+            }
+            value.clear();
+            write_keyed(key, entry, &mut value);
+            overlay.put(Table::Stage, &entry.dot.to_bytes(), &value);
+            bytes += value.len();
         }
-        let value = KeyedEntry { key, entry }.encode();
-        overlay.put(Table::Stage, &dot.to_bytes(), &value);
-        value.len()
+        bytes
     }
 
     pub(crate) fn remove<S: Store>(&mut self, overlay: &mut Overlay<S>, dot: &Dot) {
@@ -166,14 +170,15 @@ pub(crate) fn entry<S: Store>(
 
 /// A page of the stage from a key on, with at most so many entries.
 pub(crate) fn page<S: Store>(overlay: &Overlay<S>, from: &[u8], most: usize) -> Result<Page, StoreError> {
-    let (mut page, mut bytes) = (Page { entries: Vec::new(), next: None }, 0);
+    let (mut page, mut bytes) = (Page { entries: Vec::with_capacity(most), next: None }, 0);
     overlay.scan(Table::Stage, from, &mut |key, value| {
         if page.entries.len() == most || bytes > PAGE_BYTES {
             page.next = Some(key.to_vec());
             return Ok(false);
         }
         bytes += value.len();
-        page.entries.push(decode_unchecked(&Dot::from_bytes(key).ok_or_else(malformed)?, value)?);
+        let (key, entry) = split_keyed(&Dot::from_bytes(key).ok_or_else(malformed)?, value)?;
+        push_unchecked(&mut page.entries, key, entry)?;
         Ok(true)
     })?;
     if Entry::are_intact(&page.entries) { Ok(page) } else { Err(malformed()) }

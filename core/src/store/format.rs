@@ -5,11 +5,13 @@ use core::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
+use crate::clock::Timestamp;
 use crate::codec::number;
 use crate::error::CodecError;
+use crate::gather::push_with;
 use crate::id::{ContentHash, Dot};
 use crate::row::stored::{StoredEntry, take_sized};
-use crate::row::{Entry, RowKey};
+use crate::row::{Entry, Payload, RowKey};
 use crate::store::{StoreError, Visit};
 
 /// The error for stored bytes that do not decode, or do not match their hash.
@@ -57,6 +59,7 @@ pub(crate) fn dot_value(hash: &ContentHash, key: &[u8]) -> Vec<u8> {
 }
 
 /// Decodes a dot and its content hash, without the row key.
+#[inline]
 pub(crate) fn decode_dot_hash(key: &[u8], value: &[u8]) -> Result<(Dot, ContentHash), StoreError> {
     let hash = value.first_chunk::<16>().map(|hash| ContentHash(*hash));
     Dot::from_bytes(key).zip(hash).ok_or_else(malformed)
@@ -74,24 +77,43 @@ pub(crate) struct KeyedEntry {
     pub(crate) entry: Entry,
 }
 
-impl KeyedEntry {
-    /// The same bytes as postcard's, several times faster.
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut value = Vec::with_capacity(self.key.as_bytes().len() + self.entry.payload.len() + 56);
-        number::push_sized(&mut value, self.key.as_bytes());
-        self.entry.stored().write(&mut value);
-        value
-    }
+/// Writes a [`KeyedEntry`]: the same bytes as postcard's, several times faster.
+pub(crate) fn write_keyed(key: &RowKey, entry: &Entry, out: &mut Vec<u8>) {
+    number::push_sized(out, key.as_bytes());
+    entry.stored().write(out);
 }
 
 /// Decodes a [`KeyedEntry`], and checks it against its dot and its hash.
 pub(crate) fn decode_keyed(dot: &Dot, value: &[u8]) -> Result<(RowKey, Entry), StoreError> {
-    Some(decode_unchecked(dot, value)?).filter(|(key, entry)| entry.is_intact(key)).ok_or_else(malformed)
+    let (key, entry) = split_keyed(dot, value)?;
+    let key = RowKey::from_bytes(key).map_err(|_| malformed())?;
+    Entry::checked(&key, entry).map(|entry| (key, entry)).map_err(damaged)
 }
 
-/// Like [`decode_keyed`], but the caller must check the hash.
-pub(crate) fn decode_unchecked(dot: &Dot, mut value: &[u8]) -> Result<(RowKey, Entry), StoreError> {
-    let key = RowKey::from_bytes(take_sized(&mut value).map_err(damaged)?).map_err(|_| malformed())?;
-    let entry = Entry::unchecked(StoredEntry::take(&mut value).map_err(damaged)?);
+/// Like [`decode_keyed`] without a copy. The caller must check the key and the hash.
+#[inline]
+pub(crate) fn split_keyed<'a>(
+    dot: &Dot,
+    mut value: &'a [u8],
+) -> Result<(&'a [u8], StoredEntry<'a>), StoreError> {
+    let key = take_sized(&mut value).map_err(damaged)?;
+    let entry = StoredEntry::take(&mut value).map_err(damaged)?;
     if entry.dot == *dot && value.is_empty() { Ok((key, entry)) } else { Err(malformed()) }
+}
+
+/// Copies a stored entry and its row key to the end of a list. The caller must check the list with [`Entry::are_intact`].
+#[inline]
+pub(crate) fn push_unchecked(
+    entries: &mut Vec<(RowKey, Entry)>,
+    key: &[u8],
+    stored: StoredEntry<'_>,
+) -> Result<(), StoreError> {
+    let blank = || {
+        (
+            RowKey::blank(),
+            Entry::hashed(stored.dot, Timestamp(stored.timestamp), Payload::default(), stored.hash),
+        )
+    };
+    let (row, entry) = push_with(entries, blank);
+    row.assign(key).ok().and(entry.payload.assign(&[stored.payload])).ok_or_else(malformed)
 }

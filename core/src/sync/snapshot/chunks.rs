@@ -71,26 +71,28 @@ impl Chunks {
                 space.intake.stage.dispute(&mut space.overlay, dot);
             }
         }
-        let mut received = Vec::with_capacity(entries.len());
-        for BulkEntry { seq, timestamp, key, payload } in entries.0 {
-            // An entry that is both confirmed and sent would count twice and hide a missing one.
-            if !live.contains(seq) || confirmed.binary_search(&seq).is_ok() {
-                return Err(MISBEHAVED);
-            }
-            received.push((key, Entry::unhashed(Dot::new(replica, seq), Timestamp(timestamp), payload)));
+        // An entry that is both confirmed and sent would count twice and hide a missing one.
+        if entries
+            .iter()
+            .any(|entry| !live.contains(entry.seq) || confirmed.binary_search(&entry.seq).is_ok())
+        {
+            return Err(MISBEHAVED);
         }
+        let unhashed = |BulkEntry { seq, timestamp, key, payload }| {
+            (key, Entry::unhashed(Dot::new(replica, seq), Timestamp(timestamp), payload))
+        };
+        let mut received: Vec<_> = entries.0.into_iter().map(unhashed).collect();
         Entry::compute_hashes(&mut received);
         if !space.planted.keeps(Rule::H1OneCommit) {
             space.join_early(replica, (covered + 1, upto), &live, received.clone())?;
         }
-        for (key, entry) in received {
+        // Seqs ascend, so the known entries come first.
+        let known = received.partition_point(|(_, entry)| space.heads.contains(&entry.dot));
+        supplied += (received.len() - known) as u64;
+        space.stage(&received[known..]);
+        for (key, entry) in received.into_iter().take(known) {
             let has_room = self.contested.len() < CONTESTED && self.contested_bytes < SESSION_BUFFER_BYTES;
-            if !space.heads.contains(&entry.dot) {
-                supplied += 1;
-                space.stage(key, entry);
-            } else if has_room
-                && space.overlay.location(&entry.dot)?.is_some_and(|(hash, _)| hash != entry.hash)
-            {
+            if has_room && space.overlay.location(&entry.dot)?.is_some_and(|(hash, _)| hash != entry.hash) {
                 self.contested_bytes += key.as_bytes().len() + entry.payload.len();
                 self.contested.push((key, entry));
             }

@@ -15,7 +15,7 @@ use crate::row::stored::StoredEntries;
 use crate::row::{DotRuns, Entry, RowKey, Runs};
 use crate::snapshot::BulkHead;
 use crate::state::live_tree::Range;
-use crate::store::format::decode_dot;
+use crate::store::format::{decode_dot_hash, push_unchecked, try_scan};
 use crate::store::{Store, StoreError, Table};
 use crate::sync::end::End;
 use crate::sync::message::{Accept, BulkAsk, BulkChunk, BulkHeads, Compare, Key, Message, Offer, Offered};
@@ -186,21 +186,19 @@ impl Upload {
             (self.at, self.covered) = (self.at + 1, 0);
         };
         let sends_all = self.deep || self.contested.contains(&replica);
-        let (mut chunk, mut upto, mut result) = (ChunkBuilder::default(), seq, Ok(()));
-        let from = Dot::new(replica, self.covered + 1);
-        space.overlay.store().scan(Table::Dots, &from.to_bytes(), &mut |key, value| {
-            result = match decode_dot(key, value) {
-                Ok((dot, ..)) if dot.replica != replica || dot.seq > seq => return ControlFlow::Break(()),
-                Ok((dot, ..)) if chunk.is_full(max_bytes) => {
-                    upto = dot.seq - 1;
-                    return ControlFlow::Break(());
-                }
-                Ok((dot, hash, row)) => self.add(space, &mut chunk, dot, (hash, row), sends_all),
-                Err(error) => Err(error),
-            };
-            if result.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+        let (mut chunk, mut upto) = (ChunkBuilder::default(), seq);
+        let from = Dot::new(replica, self.covered + 1).to_bytes();
+        try_scan(|visit| space.overlay.store().scan(Table::Dots, &from, visit), &mut |key, value| {
+            let (dot, hash) = decode_dot_hash(key, value)?;
+            if dot.replica != replica || dot.seq > seq {
+                return Ok(false);
+            }
+            if chunk.is_full(max_bytes) {
+                upto = dot.seq - 1;
+                return Ok(false);
+            }
+            self.add(space, &mut chunk, dot, (hash, &value[hash.0.len()..]), sends_all).map(|()| true)
         })?;
-        result?;
         if !Entry::are_intact(&chunk.entries) {
             return Err(no_entry());
         }
@@ -223,7 +221,7 @@ impl Upload {
         space: &Space<S>,
         chunk: &mut ChunkBuilder,
         dot: Dot,
-        (hash, row): (ContentHash, RowKey),
+        (hash, row): (ContentHash, &[u8]),
         sends_all: bool,
     ) -> Result<(), StoreError> {
         chunk.live.insert(dot.seq);
@@ -232,11 +230,11 @@ impl Upload {
             chunk.staged.push(hash);
             chunk.bytes += 16;
         } else if sends_all || !self.peer.contains(&dot) {
-            let stored = space.overlay.store().get(Table::Rows, row.as_bytes())?.unwrap_or_default();
+            let stored = space.overlay.store().get(Table::Rows, row)?.unwrap_or_default();
             let mut entries = StoredEntries::of(&stored).map_err(|_| no_entry())?.map_while(Result::ok);
             let entry = entries.find(|entry| entry.dot == dot).ok_or_else(no_entry)?;
-            chunk.bytes += row.as_bytes().len() + entry.payload.len() + 16;
-            chunk.entries.push((row, Entry::unchecked(entry)));
+            chunk.bytes += row.len() + entry.payload.len() + 16;
+            push_unchecked(&mut chunk.entries, row, entry)?;
         }
         Ok(())
     }
