@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use cpu_time::ThreadTime;
 use rejoin_benches::host::{self, Host};
 use rejoin_benches::measure::{Measures, cpu, heap};
 use rejoin_benches::program::Task;
@@ -69,17 +70,17 @@ pub(crate) fn bulk(task: &Task) -> Measures {
         put(&mut full, &keys.zip(fresh).map(|(key, value)| Row { key, value }).collect::<Vec<_>>());
     }
     full.settle();
-    let ((traffic, peak), seconds) = cpu(|| peak_heap(|| full.sync(&mut empty)));
+    let ((traffic, peak, sampling), seconds) = cpu(|| peak_heap(|| full.sync(&mut empty)));
     let sum = |host: &Host<Disk>| map().len(&host.engine.reader()).expect(WORKS);
     assert_eq!(sum(&empty), task.rows, "rows are missing");
     Measures::default()
-        .with("rows/s", task.rows as f64 / seconds)
+        .with("rows/s", task.rows as f64 / (seconds - sampling))
         .with("bytes", traffic.bytes as f64 / task.rows as f64)
         .with("peak heap", peak / f64::from(1 << 20))
 }
 
-/// Runs a closure and measures the peak heap, sampled once a millisecond.
-fn peak_heap<T>(work: impl FnOnce() -> T) -> (T, f64) {
+/// Runs a closure and measures the peak heap, sampled once a millisecond. Also returns the CPU seconds of the sampling.
+fn peak_heap<T>(work: impl FnOnce() -> T) -> (T, f64, f64) {
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let watch = scope.spawn(|| {
@@ -88,10 +89,11 @@ fn peak_heap<T>(work: impl FnOnce() -> T) -> (T, f64) {
                 std::thread::sleep(Duration::from_millis(1));
                 peak = peak.max(heap());
             }
-            peak
+            (peak, ThreadTime::now().as_duration().as_secs_f64())
         });
         let result = work();
         done.store(true, Ordering::Relaxed);
-        (result, watch.join().expect("it only looks"))
+        let (peak, sampling) = watch.join().expect("it only looks");
+        (result, peak, sampling)
     })
 }

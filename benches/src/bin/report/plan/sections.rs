@@ -456,8 +456,8 @@ fn signing() -> Section {
     Section {
         id: "signing",
         title: "Signatures and hashes",
-        about: "These parts bound the other workloads. A live round trip (W13) and a two-way sync (W5) each take two \
-                signatures and two verifications. W5 hashes about 40 leaves for 10 changed rows, and about 1,570 for 1,000. \
+        about: "These parts bound the other workloads. A live round trip (W13) takes two signatures and two verifications. \
+                A two-way sync (W5) takes at least two verifications. It hashes about 40 leaves for 10 changed rows, and about 1,570 for 1,000. \
                 The merge of W3 verifies one batch. Times are microseconds.",
         cases: vec![Case {
             label: "once",
