@@ -15,7 +15,7 @@ use crate::row::stored::StoredEntries;
 use crate::row::{DotRuns, Entry, RowKey, Runs};
 use crate::snapshot::BulkHead;
 use crate::state::live_tree::Range;
-use crate::store::format::{decode_dot_hash, push_unchecked, try_scan};
+use crate::store::format::{decode_dot_hash, malformed, push_unchecked, try_scan};
 use crate::store::{Store, StoreError, Table};
 use crate::sync::end::End;
 use crate::sync::message::{Accept, BulkAsk, BulkChunk, BulkHeads, Compare, Key, Message, Offer, Offered};
@@ -234,9 +234,10 @@ impl Upload {
             let mut entries = StoredEntries::of(&stored).map_err(|_| no_entry())?.map_while(Result::ok);
             let entry = entries.find(|entry| entry.dot == dot).ok_or_else(no_entry)?;
             chunk.bytes += row.len() + entry.payload.len() + 16;
-            push_unchecked(&mut chunk.entries, row, entry)?;
+            return push_unchecked(&mut chunk.entries, row, entry);
         }
-        Ok(())
+        // A malformed row key shows damage, even if the entry is not sent.
+        RowKey::from_bytes(row).map(drop).map_err(|_| malformed())
     }
 
     /// Adds V to `peer`. Returns whether the log still has the tail since V, and that tail fits in the peer's buffer.
