@@ -160,7 +160,6 @@ fn a_root_recomputes_only_changed_nodes() {
     assert_eq!(opened.stale.len(), 1, "one block was marked when the process ended");
 }
 
-/// A root may be asked for while a commit is in flight. The next root then needs nodes that no commit has stored.
 #[test]
 fn marks_stay_right_if_a_root_is_computed_during_a_commit() {
     for (has_marks, is_hashed_before) in [(false, false), (false, true), (true, false), (true, true)] {
@@ -187,6 +186,7 @@ fn marks_stay_right_if_a_root_is_computed_during_a_commit() {
     }
 }
 
+/// A root may be asked for while a commit is in flight. The next root then needs nodes that no commit has stored.
 #[test]
 fn unsaved_children_hide_the_stored_ones() {
     let mut store = MemoryStore::new();
