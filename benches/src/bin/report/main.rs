@@ -4,6 +4,7 @@
 //! |---|---|
 //! | [`plan`] | the workloads, contenders, metrics and goals |
 //! | [`goal`] | what a goal is, and whether it is met |
+//! | [`parts`] | lower bounds, from parts that are measured alone |
 //! | [`run`] | one process for each round; medians |
 //! | [`table`] | the page in Markdown |
 //! | [`plot`] | the pictures |
@@ -13,6 +14,7 @@
 mod goal;
 mod instructions;
 mod machine;
+mod parts;
 mod plan;
 mod plot;
 mod run;

@@ -54,6 +54,16 @@ Bytes and messages are exact. Each program verifies its result, by reading all r
 `rejoin` is the engine with signatures, hashes and its log. `rejoin value` is the same data type without an engine.
 ";
 
+const BOUNDS: &str = "
+## Lower bounds
+
+The sync protocol requires the parts below. Each is measured alone, with the libraries that rejoin uses.
+If their sum exceeds a goal, a faster engine cannot meet that goal on this machine. Times are milliseconds.
+
+| workload | what | parts | sum | goal | rejoin |
+|---|---|---|--:|--:|--:|
+";
+
 const MISSING: &str = "
 ## Features
 
@@ -88,6 +98,7 @@ pub(crate) fn page(sections: &[Section], outcomes: &Outcomes, amount: Amount) ->
     }
     page.push_str(METHOD);
     page.push_str(&summary(sections, outcomes));
+    page.push_str(&lower_bounds(sections, outcomes));
     let pictured = sections.len() > 1;
     for section in sections {
         page.push_str(&table(section, outcomes));
@@ -161,6 +172,18 @@ fn summary(sections: &[Section], outcomes: &Outcomes) -> String {
         let _ = writeln!(text, "* {places}: {why}.");
     }
     text
+}
+
+fn lower_bounds(sections: &[Section], outcomes: &Outcomes) -> String {
+    let rows = goals(sections).filter_map(|(section, case, metric)| {
+        let (parts, least) = crate::parts::sum(metric.parts, outcomes)?;
+        let goal = metric.goal.bound(metric.better, (case, metric.name), outcomes)?;
+        let figure = outcomes.figure(&case.key(), metric.who, metric.name)?;
+        let times = [least, goal, figure].map(human).join(" | ");
+        Some(format!("| {} | {}, {} | {parts} | {times} |\n", section.id, metric.label, case.label))
+    });
+    let rows: String = rows.collect();
+    if rows.is_empty() { rows } else { format!("{BOUNDS}{rows}") }
 }
 
 /// Every figure that has a goal.

@@ -8,6 +8,7 @@ mod sections;
 pub(crate) use self::sections::sections;
 use crate::Amount;
 use crate::goal::{Better, Goal};
+use crate::parts::Parts;
 
 /// A workload.
 pub(crate) struct Section {
@@ -60,6 +61,8 @@ pub(crate) struct Metric {
     pub(crate) who: &'static str,
     /// The reason to show if the goal is missed.
     pub(crate) why: &'static str,
+    /// What bounds this figure, if it is a time in milliseconds.
+    pub(crate) parts: Parts,
 }
 
 const BASE: Setting =
@@ -125,7 +128,7 @@ fn with(ours: &[&'static str], peers: &[&'static str]) -> Vec<Contender> {
 }
 
 fn metric(name: &'static str, label: &'static str, better: Better, goal: Goal) -> Metric {
-    Metric { name, label, better, goal, who: OURS, why: "" }
+    Metric { name, label, better, goal, who: OURS, why: "", parts: &[] }
 }
 
 impl Metric {
@@ -135,5 +138,9 @@ impl Metric {
 
     fn why(self, why: &'static str) -> Self {
         Self { why, ..self }
+    }
+
+    fn needs(self, parts: Parts) -> Self {
+        Self { parts, ..self }
     }
 }

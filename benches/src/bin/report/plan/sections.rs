@@ -5,6 +5,7 @@ use super::{
 };
 use crate::goal::Better::{Less, More};
 use crate::goal::Goal::{self, Figure, Steady, Times};
+use crate::parts::{BATCH, ECHO, LEAF, Parts, SIGN, VERIFY};
 
 /// Returns all workloads, in the order of the report.
 pub(crate) fn sections() -> Vec<Section> {
@@ -104,7 +105,7 @@ fn counter() -> Section {
                 metric("increments/s", "increments/s", More, Times(2.5, "yrs")).why(
                     "each increment reads and rewrites its row in memory; group commit only saves disk writes and signatures",
                 ),
-                metric("merge ms", "merge ms", Less, Figure(0.8))
+                metric("merge ms", "merge ms", Less, Figure(0.8)).needs(&[(1, BATCH)])
                     .why("15 signatures are verified in one batch, and 150 published commits are applied"),
                 metric("merge ms", "merge ms", Less, Figure(0.05)).of(ALONE).why(
                     "each of the 15 merges reads a value that is no longer in the CPU caches",
@@ -139,10 +140,11 @@ fn few_writers() -> Section {
             0 => Figure(160.0),
             _ => Times(times, "yrs"),
         };
-        let cpu = match (changed, rows) {
-            (10, 100_000) if values == "hex" => Times(0.2, "yrs"),
-            (1000, _) => Times(0.8, "yrs"),
-            _ => Goal::None,
+        // Each side hashes the leaves that the other side has changed. 100,000 rows fill 390 leaves.
+        let (cpu, parts): (_, Parts) = match (changed, rows) {
+            (10, 100_000) if values == "hex" => (Times(0.2, "yrs"), &[(2, VERIFY), (2 * 10, LEAF)]),
+            (1000, _) => (Times(0.8, "yrs"), &[(2, VERIFY), (2 * 390, LEAF)]),
+            _ => (Goal::None, &[]),
         };
         Case {
             label,
@@ -155,7 +157,7 @@ fn few_writers() -> Section {
                 metric("messages", "messages", Less, Goal::None),
                 metric("half trips", "half trips", Less, Goal::None),
                 metric("data trips", "round trips until the last data", Less, Figure(1.0)),
-                metric("cpu ms", "CPU ms", Less, cpu).why(ROOT_WHY),
+                metric("cpu ms", "CPU ms", Less, cpu).needs(parts).why(ROOT_WHY),
             ],
         }
     };
@@ -445,7 +447,10 @@ fn live() -> Section {
                 node("libp2p", "-libp2p"),
             ],
             metrics: vec![
-                metric("p50 ms", "p50 ms", Less, Figure(0.4)).of(MEMORY).why(why),
+                metric("p50 ms", "p50 ms", Less, Figure(0.4))
+                    .of(MEMORY)
+                    .needs(&[(2, SIGN), (2, VERIFY), (1, ECHO)])
+                    .why(why),
                 metric("p99 ms", "p99 ms", Less, Times(4.0, "libp2p")).of(MEMORY).why(why),
             ],
         }],
@@ -456,9 +461,7 @@ fn signing() -> Section {
     Section {
         id: "signing",
         title: "Signatures and hashes",
-        about: "These parts bound the other workloads. A live round trip (W13) takes two signatures and two verifications. \
-                A two-way sync (W5) takes at least two verifications. It hashes about 40 leaves for 10 changed rows, and about 1,570 for 1,000. \
-                The merge of W3 verifies one batch. Times are microseconds.",
+        about: "These parts give the [lower bounds](#lower-bounds). Times are microseconds.",
         cases: vec![Case {
             label: "once",
             setting: Setting { workload: "signing", ..BASE },
