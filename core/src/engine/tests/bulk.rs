@@ -67,6 +67,26 @@ fn a_damaged_row_is_not_sent() {
     assert!(matches!(pair.engines[0].health(), Err(StoreError::Damaged(_))));
 }
 
+/// Regression: the row key in the dot index was checked only if its entry was sent.
+#[test]
+fn a_damaged_dot_is_reported_even_if_the_peer_has_staged_its_entry() {
+    let mut pair = apart(0);
+    pair.meet(1, |to, message| match message {
+        Message::BulkHeads(heads) if to == 1 => *message = Message::BulkVoid(heads.round),
+        _ => {}
+    });
+    assert_eq!((pair.engines[1].stats().staged, values(&pair.engines[1], 0).len()), (5, 0));
+    let (store, mut changes) = (pair.engines[0].store_mut(), Vec::new());
+    let scanned = store.scan(store::Table::Dots, &[], &mut |key, value| {
+        // The content hash, and one byte of the row key.
+        changes.push((store::Table::Dots, key.to_vec(), Some(value[..17].to_vec())));
+        core::ops::ControlFlow::Break(())
+    });
+    scanned.and_then(|()| store.apply(&Commit::new(0, changes))).unwrap();
+    pair.meet(2, |_, message| assert!(!matches!(message, Message::BulkChunk(_))));
+    assert!(matches!(pair.engines[0].health(), Err(StoreError::Damaged(_))));
+}
+
 #[test]
 fn a_damaged_staged_entry_is_not_merged() {
     let mut pair = many_rows();
