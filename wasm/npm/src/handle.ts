@@ -17,7 +17,11 @@ export interface Owner {
   touched(path: string): void;
   /** Passes all changes so far on to the handles. */
   refresh(): void;
+  /** In a batch, what each handle must do if the batch is rolled back. */
+  rollbacks(): Rollbacks | undefined;
 }
+
+export type Rollbacks = Map<object, () => void>;
 
 export abstract class Handle<R, T> extends Source<T> {
   constructor(

@@ -2,7 +2,7 @@ import { Commit } from "./commit.js";
 import { RejoinError } from "./errors.js";
 import type * as raw from "./glue.js";
 import { Changes } from "./glue.js";
-import { Collection } from "./handle.js";
+import { Collection, type Rollbacks } from "./handle.js";
 import type { Keeping } from "./home.js";
 import { whole } from "./load.js";
 import { Source, type Readable } from "./readable.js";
@@ -67,6 +67,11 @@ class Incidents extends Source<readonly Incident[]> {
 
 type ChangedRows = ReturnType<Changes["take"]>;
 
+interface OpenBatch {
+  given: ChangedRows[];
+  rollbacks: Rollbacks;
+}
+
 /** A space: data that a group of devices shares and syncs. */
 export class Space {
   readonly #raw: raw.Space;
@@ -81,8 +86,8 @@ export class Space {
   /** The members and their roles, if the space is closed. */
   readonly members: Members;
   readonly #changes: Changes;
-  /** What handles were given during the open batch. They read it again at its end, because it may be rolled back. */
-  #inBatch: ChangedRows[] | undefined;
+  /** The open batch. At its end, handles read the rows that they were given again, because it may be rolled back. */
+  #inBatch: OpenBatch | undefined;
 
   /** @internal */
   constructor(it: raw.Space, keeping: Keeping) {
@@ -218,7 +223,7 @@ export class Space {
    */
   batch(run: () => void): Commit {
     const outer = this.#inBatch;
-    const given: ChangedRows[] = (this.#inBatch = []);
+    const { given, rollbacks }: OpenBatch = (this.#inBatch = { given: [], rollbacks: new Map() });
     try {
       const within = (): unknown => {
         const result: unknown = run();
@@ -227,6 +232,9 @@ export class Space {
         return result;
       };
       return new Commit(this.#raw.batch(within), undefined, this.#keeping);
+    } catch (error) {
+      for (const rollBack of rollbacks.values()) rollBack();
+      throw error;
     } finally {
       this.#inBatch = outer;
       for (const rows of given) this.#dispatch(rows, true);
@@ -282,6 +290,7 @@ export class Space {
         this.#changed([path]);
       },
       refresh: () => this.#refresh(),
+      rollbacks: () => this.#inBatch?.rollbacks,
     };
     for (const [path, field] of Object.entries(schema)) {
       if (path === "$") throw new RejoinError("NAME", "a field cannot be called $: the space itself is there");
@@ -342,7 +351,7 @@ export class Space {
   #refresh(isOwn = false): void {
     const rows = this.#changes.take();
     if (rows?.length === 0) return;
-    this.#inBatch?.push(rows);
+    this.#inBatch?.given.push(rows);
     this.#dispatch(rows, isOwn);
   }
 

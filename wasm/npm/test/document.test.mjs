@@ -228,6 +228,23 @@ test("undo does nothing if another text has replaced the edited one", async (t) 
   assert.deepEqual([title.undo(), title.value], [false, "another"]);
 });
 
+// Regression: the stacks named a version that the rollback had removed, so the next undo cleared them.
+test("a batch that is rolled back leaves undo and redo as they were", async (t) => {
+  const { boards: [{ body, $ }] } = await boards(1, t);
+  const failing = (step) => () => {
+    step();
+    body.splice(0, 0, "lost ");
+    throw new Error("stop");
+  };
+  await $.batch(() => void body.set("one"));
+  for (const step of [() => body.splice(3, 0, "!"), () => body.undo(), () => body.redo()]) {
+    assert.throws(() => $.batch(failing(step)), /stop/);
+    assert.deepEqual([body.value, body.undo(), body.value], ["one", true, ""]);
+    assert.throws(() => $.batch(failing(() => body.redo())), /stop/);
+    assert.deepEqual([body.redo(), body.redo(), body.value], [true, false, "one"]);
+  }
+});
+
 test("undo skips an edit that another device has deleted", async (t) => {
   const { net, boards: [a, b] } = await boards(2, t);
   await a.body.set("one");

@@ -10,14 +10,14 @@ import { documents } from "./load.js";
 export class Held {
   readonly #rows: core.Rows;
   readonly #document: raw.Document;
-  readonly #owner: Owner;
+  readonly owner: Owner;
   readonly #path: string;
 
   constructor(space: core.Space, owner: Owner, path: string) {
     const { Document } = documents();
     this.#rows = space.documentRows(path);
     this.#document = new Document(this.#rows, path);
-    this.#owner = owner;
+    this.owner = owner;
     this.#path = path;
   }
 
@@ -48,8 +48,8 @@ export class Held {
       value = this.read(act);
     });
     this.read((document) => document.written());
-    this.#owner.touched(this.#path);
-    return new Commit(written, value as T, this.#owner.keeping);
+    this.owner.touched(this.#path);
+    return new Commit(written, value as T, this.owner.keeping);
   }
 }
 

@@ -133,6 +133,7 @@ export class Text extends Shown<string> {
   }
 
   #back(from: Undo[], to: Undo[]): boolean {
+    this.#saveStacks();
     for (let last = from.pop(); last !== undefined; last = from.pop()) {
       const [later, behind] = [this.#since(last), this.#since(to.at(-1))];
       const [steps, past] = cross(last.steps, later);
@@ -149,6 +150,16 @@ export class Text extends Shown<string> {
       if (steps.length > 0) return true;
     }
     return false;
+  }
+
+  /** Copies both stacks before a batch first changes them, to restore them if it is rolled back. */
+  #saveStacks(): void {
+    const rollbacks = this.held.owner.rollbacks();
+    if (rollbacks === undefined || rollbacks.has(this)) return;
+    // An edit after the rollback starts a new step.
+    const copy = (stack: Undo[]): Undo[] => stack.map((entry) => ({ ...entry, time: 0 }));
+    const saved = [copy(this.#undo), copy(this.#redo)] as const;
+    rollbacks.set(this, () => ([this.#undo, this.#redo] = saved));
   }
 
   /** The steps since an undo entry. If they cannot be computed, both stacks are cleared. */
@@ -171,6 +182,7 @@ export class Text extends Shown<string> {
   }
 
   #wrote(write: () => Commit, back: (before: { text: string; version: string }) => Step[]): Commit {
+    this.#saveStacks();
     const before = { text: this.value, version: this.version };
     const last = this.#undo.at(-1);
     const behind = this.#since(last);
