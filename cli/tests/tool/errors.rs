@@ -238,7 +238,7 @@ fn a_port_in_use_is_reported() {
         assert_eq!(said.code, USAGE, "{said:?}");
     }
     for unsupported in ["/ip4/127.0.0.1", "/memory/1"] {
-        home.refused(&["serve", "--no-mdns", "--listen", unsupported], ERROR, "cannot listen on");
+        home.refused(&["serve", "--no-mdns", "--listen", unsupported], ERROR, "use an address like");
     }
 }
 

@@ -7,6 +7,7 @@
 //! tabs of a browser or a test. A [`gateway`] connects the two.
 
 pub mod address;
+mod advice;
 pub mod bridge;
 #[cfg(not(target_family = "wasm"))]
 pub mod calls;
@@ -27,7 +28,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::BoxFuture;
-use multiaddr::Protocol;
 use rejoin_core::SpaceId;
 use rejoin_core::engine::Verdict;
 use thiserror::Error;
@@ -56,7 +56,7 @@ const PLUGGED: Duration = Duration::from_secs(10);
 #[derive(Debug, Error)]
 pub enum NetworkError {
     /// The node cannot listen on an address.
-    #[error("cannot listen on {address}: {error}; choose another port, or stop the program that uses it")]
+    #[error("cannot listen on {address}: {error}; {}", advice::for_listening(.address, .error))]
     Listen {
         /// The address.
         address: Multiaddr,
@@ -154,11 +154,7 @@ impl Network {
 
     /// Listens on one more address. Takes up to ten seconds if no interface has an address.
     pub async fn listen(&self, address: Multiaddr) -> Result<(), NetworkError> {
-        let is_any = address.iter().any(|part| match part {
-            Protocol::Ip4(address) => address.is_unspecified(),
-            Protocol::Ip6(address) => address.is_unspecified(),
-            _ => false,
-        });
+        let is_any = address::ip_of(&address).is_some_and(|ip| ip.is_unspecified());
         let listening = self.ask(|answer| Command::Listen { address, answer });
         match is_any {
             // Without an interface address there is no event. The listener gets addresses when they appear.

@@ -77,7 +77,11 @@ fn found_near(keys: &Keypair, mdns: bool) -> Result<Option<mdns::tokio::Behaviou
     // Once a node has found a peer, it searches only this often. One search serves all nodes, because all hear the answers.
     // With libp2p's default of five minutes, one lost answer would keep two devices apart for that long.
     let config = mdns::Config { query_interval: Duration::from_secs(10), ..mdns::Config::default() };
-    Ok(mdns.then(|| mdns::tokio::Behaviour::new(config, keys.public().to_peer_id())).transpose()?)
+    let behaviour = mdns.then(|| mdns::tokio::Behaviour::new(config, keys.public().to_peer_id())).transpose();
+    let or_allow = if cfg!(target_os = "linux") { ", or allow AF_NETLINK in the sandbox" } else { "" };
+    behaviour.map_err(|error| {
+        format!("mDNS cannot list the network interfaces: {error}; turn mDNS off{or_allow}").into()
+    })
 }
 
 /// Lets peers that cannot be dialled be reached through this node.
