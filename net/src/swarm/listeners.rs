@@ -9,6 +9,8 @@ use tokio::sync::watch;
 
 use super::behaviour::Behaviour;
 use super::dial::innermost;
+#[cfg(not(target_family = "wasm"))]
+use super::sockets::Sockets;
 use crate::network::address::{is_public, is_relayed};
 use crate::network::{Answer, NetworkError, Settings};
 
@@ -21,6 +23,8 @@ pub(super) struct Listeners {
     /// Listeners that have no address yet. Their callers may have stopped waiting.
     starting: HashMap<ListenerId, (Multiaddr, Answer<()>)>,
     listening: watch::Sender<Vec<Multiaddr>>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(super) sockets: Sockets,
 }
 
 impl Listeners {
@@ -38,6 +42,8 @@ impl Listeners {
                 shows_all: settings.through,
                 starting: HashMap::new(),
                 listening,
+                #[cfg(not(target_family = "wasm"))]
+                sockets: Sockets::default(),
             },
             shown,
         )
@@ -61,6 +67,8 @@ impl Listeners {
             let all = std::iter::once(&address).chain(&self.announce);
             all.for_each(|address| swarm.add_external_address(address.clone()));
         }
+        #[cfg(not(target_family = "wasm"))]
+        self.sockets.on_address(listener, self.starting.get(&listener).map(|(wanted, _)| wanted), &address);
         self.listening.send_modify(|all| all.push(address));
         if let Some((_, answer)) = self.starting.remove(&listener) {
             let _ = answer.send(Ok(()));
@@ -105,6 +113,8 @@ impl Listeners {
     }
 
     pub(super) fn on_closed(&mut self, listener: ListenerId, reason: Result<(), std::io::Error>) {
+        #[cfg(not(target_family = "wasm"))]
+        self.sockets.on_closed(listener);
         if let Some((address, answer)) = self.starting.remove(&listener) {
             let error = reason.err().map_or_else(|| "it was closed".into(), |error| error.to_string());
             let _ = answer.send(Err(NetworkError::Listen { address, error }));

@@ -28,6 +28,8 @@ mod punch;
 mod relays;
 #[cfg(feature = "webrtc")]
 mod small_frames;
+#[cfg(not(target_family = "wasm"))]
+mod sockets;
 mod sources;
 mod streams;
 mod task;

@@ -129,6 +129,8 @@ impl Task {
             let due = self.dialer.due(|peer| self.connections.has(peer)).filter(|_| !self.paused);
             let tick = (self.connections.len() > 0 || self.door.needs_ticks())
                 .then(|| self.connections.next_check());
+            #[cfg(not(target_family = "wasm"))]
+            let tick = tick.into_iter().chain(self.listeners.sockets.due()).min();
             tokio::select! {
                 command = self.orders.commands.recv() => match command {
                     Some(Command::Close { answer }) => {
@@ -167,6 +169,8 @@ impl Task {
             self.forget(peer, connection);
         }
         self.door.tick(&mut self.swarm);
+        #[cfg(not(target_family = "wasm"))]
+        self.listeners.sockets.reopen(|address| self.swarm.listen_on(address.clone()).ok());
         self.reserve();
     }
 
@@ -288,6 +292,13 @@ impl Task {
             }
             SwarmEvent::ExpiredListenAddr { address, .. } => {
                 self.listeners.on_expired(&mut self.swarm, &[address])
+            }
+            #[cfg(not(target_family = "wasm"))]
+            SwarmEvent::ListenerError { listener_id, error } => {
+                debug!(error = dial::innermost(&error), "a listener reports an error");
+                if self.listeners.sockets.on_error(listener_id) {
+                    self.swarm.remove_listener(listener_id);
+                }
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
                 if let Some(circuit) = self.circuits.ended(listener_id) {

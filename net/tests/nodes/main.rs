@@ -17,5 +17,7 @@ mod passing;
 mod priority;
 mod quic;
 mod relays;
+#[cfg(target_os = "linux")]
+mod sockets;
 mod streams;
 mod support;
