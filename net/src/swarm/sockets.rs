@@ -1,6 +1,6 @@
 //! Opens a listening socket again after the system has closed it. A phone may do that to a suspended app.
 //!
-//! libp2p reports such a QUIC listener as closed. A TCP listener stays, and reports an error every 100 ms.
+//! A TCP listener then reports an error every 100 ms. QUIC hides socket errors, so it is opened again only if it has ended.
 
 use std::time::Duration;
 
