@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::json;
 
-use crate::support::{Home, Process, rows};
+use crate::support::{Home, Process, rows, wait_for};
 
 const ERROR: i32 = 1;
 const USAGE: i32 = 2;
@@ -240,6 +240,18 @@ fn a_port_in_use_is_reported() {
     for unsupported in ["/ip4/127.0.0.1", "/memory/1"] {
         home.refused(&["serve", "--no-mdns", "--listen", unsupported], ERROR, "use an address like");
     }
+}
+
+#[test]
+fn a_device_warns_if_its_relay_was_started_with_no_relay() {
+    let (hub, ada) = (Home::empty(), Home::empty());
+    let (serving, log) = (hub.serve(&["--no-relay"]), ada.folder().join("log"));
+    let mut command = ada.command(&["serve", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"]);
+    command.args(["--log", "json", "--through", &serving.address]);
+    command.stderr(std::fs::File::create(&log).expect("the folder is writable"));
+    let _device = Process::start(command);
+    wait_for("the warning", || std::fs::read_to_string(&log).is_ok_and(|log| log.contains("does not relay")));
+    serving.stop();
 }
 
 #[test]

@@ -246,11 +246,12 @@ impl Process {
             {}
         });
         let (say_err, err) = sync_channel(1);
-        let mut stderr = child.stderr.take().expect("piped");
+        // A test may have sent it to a file.
+        let stderr = child.stderr.take();
         thread::spawn(move || {
             let mut bytes = Vec::new();
             // After a read error, the test's assertion on the text fails.
-            let _ = stderr.read_to_end(&mut bytes);
+            let _ = stderr.map(|mut stderr| stderr.read_to_end(&mut bytes));
             let _ = say_err.send(String::from_utf8_lossy(&bytes).into_owned());
         });
         Self { child, lines, err }
