@@ -58,7 +58,8 @@ const BOUNDS: &str = "
 ## Lower bounds
 
 The sync protocol requires the parts below. Each is measured alone, with the libraries that rejoin uses.
-If their sum exceeds a goal, a faster engine cannot meet that goal on this machine. Times are milliseconds.
+Their sum is the time of an engine that does nothing else. It varies with the machine's speed, so a sum near a goal does not rule that goal out.
+Times are milliseconds.
 
 | workload | what | parts | sum | goal | rejoin |
 |---|---|---|--:|--:|--:|
