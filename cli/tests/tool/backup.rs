@@ -10,7 +10,7 @@ use rejoin_testkit::setting;
 use serde_json::Value;
 
 use crate::disk::Disk;
-use crate::support::{Home, Process, Random, rows, wait_for};
+use crate::support::{Home, Pair, Process, Random, rows, wait_for};
 
 const ERROR: i32 = 1;
 const DAMAGED: i32 = 4;
@@ -247,4 +247,23 @@ fn two_backups_to_one_name_do_not_mix() {
     assert_eq!(home.json(&["verify", &backup])[0]["sound"], true);
     wait_for("the temporary file to be removed", || leftovers(&home).is_empty());
     serving.stop();
+}
+
+#[test]
+fn salvage_takes_the_changes_of_other_devices_only_when_asked() {
+    let pair = Pair::open();
+    let Pair { ada, bo, .. } = &pair;
+    bo.ask("backup board saved");
+    ada.ask("counter add board/likes 10");
+    pair.meet().fine();
+    let Pair { serving, bo, .. } = pair;
+    serving.stop();
+    bo.ask("counter add board/likes 1");
+    fs::copy(bo.file(), bo.folder().join("old")).expect("copied");
+    bo.ask("forget board board --even-so");
+    bo.ask("restore saved");
+    for (options, likes) in [("--alone", 1), ("--alone --others", 11)] {
+        bo.ask(&format!("salvage old {options}"));
+        assert_eq!(bo.ask("counter get board/likes")["value"], likes, "{options}");
+    }
 }

@@ -62,6 +62,10 @@ fn an_operator_changes_the_hubs_the_devices_and_the_tokens_of_a_group() {
     assert_eq!(take("job").fine(), "101\n");
     first.ask(&format!("agree deny {device_id}"));
     take("other").refused(ERROR, "rejoin agree allow");
+    first.ask("agree allow --anyone");
+    take("other").fine();
+    first.ask("agree deny --anyone");
+    take("third").refused(ERROR, "rejoin agree allow");
 
     let joining = second.serve(&["--agree", &serving.address]);
     let hubs = |line: &str| first.ask(&format!("agree {line} --within 60"))["hubs"].as_array().map(Vec::len);

@@ -158,6 +158,15 @@ fn output_names_members_and_invitations_can_be_cancelled() {
 
 /// Regression: the first twelve characters of an id were read as the whole id of another peer.
 #[test]
+fn voters_stay_when_listed_and_go_with_none() {
+    let (home, voter) = (Home::with_space("board"), rejoin::PeerId::random().to_string());
+    home.ask(&format!("voters board {voter}"));
+    assert_eq!(home.ask("voters board"), json!([voter]));
+    home.ask("voters board --none");
+    assert_eq!(home.ask("voters board"), json!([]));
+}
+
+#[test]
 fn a_peer_and_an_invitation_are_found_by_a_part_of_their_ids() {
     let Pair { ada, bo, serving: _serving } = &Pair::closed();
     let peer = ada.ask("peers")[0].take();

@@ -173,6 +173,25 @@ fn a_single_sync_goes_on_when_the_connection_becomes_direct() {
 }
 
 #[test]
+fn a_device_that_declines_relays_or_announces_an_address_uses_no_public_node_as_a_relay() {
+    let Some(mut internet) = Internet::new(KEEP) else { return };
+    let (_hub, address) = relay(&mut internet, "hub", TCP);
+    let forwarded = "/ip4/198.51.100.11/tcp/7000";
+    let [declines, announces, usual] =
+        ["--no-through", &format!("--announce {forwarded}"), ""].map(|option| {
+            internet.serve("ada", Home::with_space("board"), &format!("--peer {address} {option}"))
+        });
+    // It was started last, so the others have had more time.
+    usual.address("/p2p-circuit/");
+    let invites_to = |device: &Served, part: &str| {
+        let ticket: Ticket = device.home.line("ticket board").fine().trim().parse().expect("a ticket");
+        ticket.addresses().iter().any(|address| address.to_string().contains(part))
+    };
+    assert_eq!([&usual, &declines, &announces].map(|it| invites_to(it, "p2p-circuit")), [true, false, false]);
+    assert!(invites_to(&announces, forwarded));
+}
+
+#[test]
 fn a_relay_behind_a_relay_is_refused() {
     let peer = rejoin::PeerId::random();
     let address = format!("/ip4/127.0.0.1/tcp/1/p2p/{peer}/p2p-circuit/p2p/{peer}");
