@@ -22,6 +22,7 @@ use crate::sync::table::{self, Table};
 
 mod adopting;
 mod bulk;
+mod checking;
 mod closed;
 mod expiry;
 mod feed;
@@ -36,6 +37,7 @@ mod presence;
 mod pushing;
 mod quota;
 mod recording;
+mod renaming;
 mod scans;
 mod side;
 mod signed;
@@ -168,6 +170,21 @@ fn two_engines_meet_and_agree() {
         assert!(pair.closed.is_empty());
         pair.check_same();
     }
+}
+
+#[test]
+fn a_write_is_reported_as_saved_once_and_only_after_its_commit() {
+    let mut pair = apart(1 << 20);
+    let saved = |pair: &Pair| {
+        Vec::from_iter(pair.events[1].iter().filter(|event| matches!(event, Event::Saved { .. })).cloned())
+    };
+    pair.held = Some(Vec::new());
+    write(&mut pair.engines[1], 9, "b");
+    pair.save();
+    assert_eq!(saved(&pair), []);
+    pair.held.take().unwrap().iter().for_each(|commit| pair.persist(1, commit));
+    pair.meet(1, |_, _| {});
+    assert_eq!(saved(&pair), [Event::Saved { dot: Dot::new(pair.engines[1].replica().unwrap(), 1) }]);
 }
 
 #[test]

@@ -315,7 +315,7 @@ fn json_uses_native_types_where_possible() {
 /// Regression: each copy through `serde_json::Value` gained a `$`, and a time became a map.
 #[test]
 fn untyped_data_is_stored_as_it_was_read() {
-    let stored = list([Value::Time(5), map([("$time", 5.into())])]);
+    let stored = list([Value::Time(5), map([("$time", 5.into())]), map([("due", Value::Time(5))])]);
     let json: serde_json::Value = from_value(stored.clone()).unwrap();
     assert_eq!(super::to_stored(&json), Ok(stored));
     let typed = HashMap::from([(String::from("$time"), 5)]);

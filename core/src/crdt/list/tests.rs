@@ -293,3 +293,14 @@ fn a_leftover_move_does_not_move_another_item() {
     }
     assert_eq!(texts(&a), values(&["a", "b", "c"]));
 }
+
+#[test]
+fn a_push_with_a_key_adds_one_item_across_replicas_and_retries() {
+    let (mut a, mut b, _) = pair();
+    let push = |list: &mut List| list.write(|view, rows| view.push_once(rows, &OnceKey::new("key"), "d"));
+    assert_eq!(push(&mut a), push(&mut b));
+    meet(&mut a, &mut b);
+    a.push("e").unwrap();
+    push(&mut a).unwrap();
+    assert_eq!(texts(&a), values(&["a", "b", "c", "d", "e"]));
+}

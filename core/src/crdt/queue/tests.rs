@@ -189,3 +189,17 @@ fn jobs_are_assigned_evenly_and_few_move() {
     );
     assert_eq!(worker_for(&ids[0], []), None);
 }
+
+#[test]
+fn a_leftover_claim_does_not_hold_a_new_job_with_the_same_key() {
+    let push = |queue: &mut Queue| {
+        queue.write(|view, rows| view.push_once(rows, &OnceKey::new("order-17"), "mail", &NOW)).unwrap()
+    };
+    let mut a = Queue::new(A);
+    let id = push(&mut a);
+    let mut b = a.fork(B);
+    b.claim(&id, LEASE).unwrap();
+    a.ack(&id).unwrap();
+    assert_eq!((meet(&mut a, &mut b), a.view().is_empty(a.rows())), (1, Ok(true)));
+    assert_eq!((push(&mut a), a.view().is_empty(a.rows()), a.jobs()[0].tries), (id, Ok(false), 0));
+}

@@ -231,3 +231,89 @@ fn adopting_without_deletions_keeps_the_letters_of_a_text() {
         );
     }
 }
+
+fn remove(engine: &mut Engine<MemoryStore>, row: u8) {
+    engine.write(NOW, |tx| tx.remove(Object::new(Kind(200), "t").unwrap().row(&[row]).unwrap())).unwrap();
+}
+
+#[test]
+fn adopting_leaves_out_revoked_writes_that_either_device_has_deleted() {
+    for deleter in [ADMIN, REMOVED] {
+        let mut pair = members();
+        let revoke = revoker(&pair);
+        [1, 2].into_iter().for_each(|row| write(&mut pair.engines[REMOVED], row, "revoked"));
+        pair.meet(1, |_, _| {});
+        remove(&mut pair.engines[deleter], 1);
+        pair.meet(2, |_, _| {});
+        revoke(&mut pair.engines[ADMIN], Some(1));
+        adopt(&mut pair);
+        assert_eq!([1, 2].map(|row| values(&pair.engines[ADMIN], row).len()), [0, 1], "{deleter}");
+    }
+}
+
+#[test]
+fn only_a_writer_adopts_and_only_from_the_named_device() {
+    let mut pair = members();
+    let revoke = revoker(&pair);
+    write(&mut pair.engines[REMOVED], 1, "revoked");
+    pair.meet(1, |_, _| {});
+    let ([mut admin, _], [removed, other]) =
+        (pair.engines, [2, 3].map(|number| Ed25519::from_seed([number; 32]).device()));
+    revoke(&mut admin, None);
+    assert_eq!(admin.adopt(NOW, &removed), Err(WriteError::NotAllowed));
+    revoke(&mut admin, Some(1));
+    assert_eq!(admin.adopt(NOW, &other), Ok((0, None)));
+    assert_eq!(admin.adopt(NOW, &removed).unwrap().0, 1);
+}
+
+/// The removed device's own deletion came first there, so its log credits that delta with the kill.
+#[test]
+fn a_revoked_deletion_restores_nothing_that_a_member_has_deleted_too() {
+    let mut pair = members();
+    [1, 2].into_iter().for_each(|row| write(&mut pair.engines[ADMIN], row, "valid"));
+    pair.meet(1, |_, _| {});
+    let revoke = revoker(&pair);
+    for (device, row) in [(REMOVED, 1), (REMOVED, 2), (ADMIN, 1)] {
+        remove(&mut pair.engines[device], row);
+    }
+    pair.meet(2, |_, _| {});
+    for (engine, own) in pair.engines.iter_mut().zip([Some(1), None]) {
+        revoke(engine, own);
+        assert_eq!([1, 2].map(|row| values(engine, row).len()), [0, 1], "{own:?}");
+    }
+}
+
+/// A removal is void if its author was removed first.
+#[test]
+fn changes_follow_a_removal_that_is_withdrawn_and_made_again() {
+    let mut pair = members();
+    write(&mut pair.engines[ADMIN], 1, "old");
+    pair.meet(1, |_, _| {});
+    let revoke = revoker(&pair);
+    write(&mut pair.engines[REMOVED], 1, "new");
+    pair.meet(2, |_, _| {});
+    let [mut admin, _] = pair.engines;
+    let both = Writers { removals: [2; 32], ..admin.space.permissions.writers.clone().unwrap() };
+    for _ in 0..2 {
+        revoke(&mut admin, Some(1));
+        assert_eq!(values(&admin, 1), [b"old"]);
+        admin.admit(both.clone());
+        assert_eq!(values(&admin, 1), [b"new"]);
+    }
+}
+
+#[test]
+fn a_removal_covers_unsaved_writes_and_ends_the_sessions() {
+    let mut pair = members();
+    write(&mut pair.engines[ADMIN], 1, "valid");
+    pair.connect(1);
+    pair.carry(1, |_, _| {});
+    let revoke = revoker(&pair);
+    remove(&mut pair.engines[REMOVED], 1);
+    revoke(&mut pair.engines[REMOVED], None);
+    pair.save();
+    assert_eq!(pair.closed, [(REMOVED, Reason::Removal)]);
+    assert_eq!(values(&pair.engines[REMOVED], 1), [b"valid"]);
+    revoke(&mut pair.engines[REMOVED], Some(3));
+    assert!(values(&pair.engines[REMOVED], 1).is_empty(), "back as a member, it repeats its deletion");
+}

@@ -1,7 +1,8 @@
-//! Tests of interrupted bulk syncs. The next attempt reuses the staged entries.
+//! Tests of large, damaged and interrupted bulk syncs. The next attempt reuses the staged entries.
 
 use super::hostile::crowd;
 use super::*;
+use crate::feed::Retention;
 use crate::row::RowKey;
 
 /// The key of a row whose number does not fit into a byte.
@@ -34,6 +35,8 @@ fn staged_entries_are_not_sent_again() {
         brought.push(entries);
     }
     assert_eq!(brought, [ROWS as usize, 0]);
+    let is_partial = |event: &Event| matches!(event, Event::Changed { more: true, .. });
+    assert!(pair.events[1].iter().any(is_partial), "the event says that it cannot list all rows");
     assert!(pair.closed.is_empty());
     pair.check_same();
 }
@@ -60,11 +63,20 @@ fn damage(store: &mut MemoryStore, table: store::Table) {
 }
 
 #[test]
-fn a_damaged_row_is_not_sent() {
+fn a_damaged_row_is_not_sent_and_stops_the_engine() {
     let mut pair = many_rows();
     damage(pair.engines[0].store_mut(), store::Table::Rows);
     pair.meet(1, |_, message| assert!(!matches!(message, Message::BulkChunk(_))));
-    assert!(matches!(pair.engines[0].health(), Err(StoreError::Damaged(_))));
+    assert_eq!(pair.closed, [(0, Reason::StoreFailed)]);
+    let Some(Event::StoreFailed { error: error @ StoreError::Damaged(_) }) = pair.events[0].pop() else {
+        panic!("no report")
+    };
+    let (stopped, refusal) = (&mut pair.engines[0], WriteError::Store(error));
+    assert_eq!(stopped.write(NOW, |tx| tx.put(wide(1), Payload::default())).unwrap_err(), refusal);
+    assert_eq!(stopped.undo(NOW).unwrap_err(), refusal);
+    assert_eq!(stopped.adopt(NOW, &Ed25519::from_seed([2; 32]).device()).unwrap_err(), refusal);
+    pair.connect(2);
+    assert!(pair.wire.is_empty(), "it sends no hello");
 }
 
 /// Regression: the row key in the dot index was checked only if its entry was sent.
@@ -200,4 +212,23 @@ fn a_bulk_waits_while_the_own_id_is_in_doubt() {
     assert!(shown);
     assert_eq!((told, pair.closed.as_slice()), (0, &[][..]));
     pair.check_same();
+}
+
+#[test]
+fn a_bulk_removes_several_pages_of_rows_in_one_commit() {
+    let mut pair = apart(0);
+    let rows = || (0..2_500).map(wide);
+    pair.engines[0].write(NOW, |tx| rows().try_for_each(|row| tx.put(row, Payload::default()))).unwrap();
+    pair.meet(1, |_, _| {});
+    pair.engines[0].write(NOW, |tx| rows().try_for_each(|row| tx.remove(row))).unwrap();
+    pair.engines[1].keep_feed(Some(Retention { bytes: u64::MAX, millis: u64::MAX }));
+    pair.save();
+    let (begin, mut commits) = (pair.engines[1].feed_end().unwrap(), Vec::new());
+    pair.meet(2, |_, _| {});
+    pair.check_same();
+    let read = pair.engines[1].read_feed(&begin, &mut |record| {
+        commits.push(record.commit);
+        core::ops::ControlFlow::Continue(())
+    });
+    assert!(read.is_ok() && commits == [commits[0]; 2_500]);
 }

@@ -274,3 +274,25 @@ fn a_device_cannot_announce_a_head_of_another_device() {
     let frame = codec::encode(&Gossip::Announce(forged));
     assert_eq!(backlog(&mut gossiping(Box::new(liar), 1), &[frame]).1, [Verdict::Reject]);
 }
+
+#[test]
+fn waiting_deltas_give_their_room_back() {
+    let (frames, (mut reader, _)) = (chain(1, 3), counting_reader());
+    for (position, rows) in [(2, 0), (2, 0), (1, 0), (0, 3)] {
+        backlog(&mut reader, &frames[position..=position]);
+        assert_eq!(reader.stats().deltas_from_gossip, rows);
+    }
+    assert_eq!(reader.early.bytes, 0);
+}
+
+#[test]
+fn a_gossiped_delta_of_another_history_marks_the_id_as_forked() {
+    let (mut copy, (mut reader, _)) =
+        (gossiping(Box::new(Ed25519::from_seed([1; 32])), 1), counting_reader());
+    copy.met = true;
+    write(&mut copy, 0, "another value");
+    backlog(&mut reader, &chain(1, 1));
+    backlog(&mut reader, &drain(&mut copy).0);
+    assert!(reader.is_forked(&copy.replica().unwrap()));
+    assert_eq!(values(&reader, 0), [b"value"]);
+}

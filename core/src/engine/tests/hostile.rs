@@ -1,10 +1,11 @@
 //! Tests of frames that no honest peer sends. Each once cost the receiver data, time or memory.
 
 use super::*;
-use crate::id::ReplicaId;
+use crate::id::{ContentHash, ReplicaId, Signature};
 use crate::identity::{Identity, signed_head};
 use crate::limits::GATHERED_BYTES;
 use crate::row::Runs;
+use crate::sync::message::{BulkChunk, Hello};
 use crate::sync::table::BulkEntry;
 
 /// An engine without a log that holds the writes of `count` devices.
@@ -276,4 +277,62 @@ fn an_unsigned_claim_that_a_device_was_further_is_refused() {
     pair.engines[0].handle(NOW, Input::Received { session: SessionId(2), frame });
     pair.save();
     assert_eq!((&pair.closed[..], pair.engines[0].replica()), (&[(0, Reason::Misbehaved)][..], Some(own)));
+}
+
+#[test]
+fn a_wrong_first_message_ends_the_stream_before_any_data() {
+    type Lie = fn(Hello) -> Message;
+    let lies: [(Lie, _); 4] = [
+        (|hello| Message::Hello(Hello { space: [1; 8], ..hello }), Reason::Incompatible),
+        (|hello| Message::Hello(Hello { control: [1; 8], ..hello }), Reason::Removal),
+        (|hello| Message::Hello(Hello { reply: true, ..hello }), Reason::Misbehaved),
+        (|_| Message::Keys, Reason::Misbehaved),
+    ];
+    for (lie, reason) in lies {
+        let mut pair = apart(1 << 20);
+        pair.meet(1, |_, message| {
+            let Message::Hello(hello) = message.clone() else { panic!("{reason:?}: {message:?}") };
+            *message = lie(hello);
+        });
+        assert_eq!(pair.closed, [(1, reason)]);
+    }
+}
+
+#[test]
+fn a_chunk_that_contradicts_itself_is_not_staged() {
+    let lies: [fn(&mut BulkChunk); 2] = [
+        |chunk| chunk.upto -= 1,
+        |chunk| chunk.staged = BoundedVec::new(alloc::vec![ContentHash([1; 16])]).unwrap(),
+    ];
+    for lie in lies {
+        let mut pair = apart(0);
+        pair.meet(1, |_, message| {
+            if let Message::BulkChunk(chunk) = message {
+                lie(chunk);
+            }
+        });
+        assert_eq!((&pair.closed[..], pair.engines[1].stats().staged), (&[(1, Reason::Misbehaved)][..], 0));
+    }
+}
+
+/// A run that carries its whole previous chain can prove a fork, but only with a valid signature.
+#[test]
+fn a_run_of_another_history_proves_a_fork_only_if_it_is_signed() {
+    for is_signed in [true, false] {
+        let mut pair = cloned(1 << 20, 0);
+        let old = pair.engines[0].replica().unwrap();
+        let other = wire::records(&pair.engines[1], 0).pop().unwrap();
+        pair.engines[1] = engine(2, 2, 1 << 20, MemoryStore::new());
+        pair.connect(1);
+        pair.carry(1, |_, _| {});
+        let mut packer = crate::sync::pack::Packer::new(None);
+        let signature = if is_signed { other.signature } else { Some(Signature([1; 64])) };
+        let previous = Previous::Whole(other.previous);
+        packer.push(&LogRecord { signature, ..other }, previous, None, None);
+        let frame = frame::seal(&Message::Deltas(packer.finish()));
+        pair.engines[1].handle(NOW, Input::Received { session: SessionId(1), frame });
+        pair.save();
+        assert_eq!([pair.engines[1].is_forked(&old), pair.closed.is_empty()], [is_signed; 2]);
+        assert_eq!(values(&pair.engines[1], 1), [b"mine"]);
+    }
 }

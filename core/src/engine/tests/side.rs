@@ -53,8 +53,10 @@ fn a_saved_write_survives_a_crash_before_and_after_the_merge() {
         write(&mut closed.engines[0], 0, "a");
         let (mut pair, merge, record) = saved_beside(if is_closed { closed } else { apart(0) });
         let store = after_crash(&mut pair, is_merged.then_some(&merge), &record);
+        let old = pair.engines[1].replica();
         pair.engines[1] = if is_closed { member_on(store, 2, 0, &[1, 2]) } else { engine(2, 9, 0, store) };
         assert_eq!(values(&pair.engines[1], 0).len(), usize::from(is_merged));
+        assert_ne!(pair.engines[1].replica(), old, "the id may have been retired during the merge");
         check_end(pair, &record);
     }
 }

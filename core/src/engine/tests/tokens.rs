@@ -52,6 +52,7 @@ fn tokens_compare_by_causality_and_not_by_clocks() {
     pair.engines[0].write(ahead, |tx| tx.put(key, Payload::default())).unwrap();
     let [early, nothing] = tokens(&pair);
     meet(&mut pair, 1);
+    assert!(pair.events[1].contains(&Event::ClockSuspect { replica: pair.engines[0].replica().unwrap() }));
     write(&mut pair.engines[1], 1, "b");
     let [_, answer] = tokens(&pair);
     write(&mut pair.engines[0], 2, "a");
@@ -131,4 +132,23 @@ fn the_version_at_a_token_is_its_causal_past_if_the_log_has_it() {
         Ok(None),
         "without a log, the earlier version is unknown"
     );
+}
+
+/// A delta with many dependencies lists only their digest.
+#[test]
+fn a_write_after_many_writers_is_never_called_concurrent_with_them() {
+    let mut pair = pair();
+    let mut earlier = Token::default();
+    for writer in 3..23 {
+        pair.engines[1] = engine(writer, writer, LOG, MemoryStore::new());
+        write(&mut pair.engines[1], writer, "first");
+        [_, earlier] = tokens(&pair);
+        meet(&mut pair, writer.into());
+    }
+    write(&mut pair.engines[0], 1, "rests on all");
+    let [later, _] = tokens(&pair);
+    pair.save();
+    write(&mut pair.engines[0], 2, "more");
+    assert_eq!(pair.engines[0].compare(&earlier, &later), Ok(None));
+    assert_eq!(pair.engines[0].version_at(&later), Ok(None));
 }
