@@ -2,10 +2,10 @@
 
 use std::time::{Duration, SystemTime};
 
-use rejoin::{Grant, Node};
+use rejoin::{Grant, Node, Result};
 use tokio::time::timeout;
 
-use crate::{PATIENCE, equal};
+use crate::{PATIENCE, alone, equal};
 
 const SHORT: Duration = Duration::from_secs(2);
 const LONG: Duration = Duration::from_secs(3600);
@@ -27,6 +27,7 @@ async fn expired_rows_are_hidden_and_their_author_removes_them() {
         batch.put_for(&codes, "goes".into(), 2, SHORT);
         batch.put_for(&codes, "later".into(), 3, LONG);
         batch.insert_for(&online, "ada".into(), SHORT);
+        batch.insert_for(&all, "bo".into(), LONG);
         batch.insert(&all, "ada".into());
         Ok(())
     });
@@ -56,7 +57,7 @@ async fn expired_rows_are_hidden_and_their_author_removes_them() {
     // The author removes the rows, and the removal syncs like any other change.
     let rows = |space: &rejoin::Space| space.status().expect("read").rows;
     let swept = async {
-        while rows(&copy) != 3 {
+        while rows(&copy) != 4 {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     };
@@ -70,4 +71,20 @@ async fn expired_rows_are_hidden_and_their_author_removes_them() {
     assert_eq!(codes.expires("later").expect("read"), None);
     ada.close().await.expect("closed");
     bo.close().await.expect("closed");
+}
+
+#[tokio::test]
+async fn a_watch_drops_an_expired_row_before_its_removal() -> Result<()> {
+    let (node, board) = alone().await?;
+    let codes = board.map::<u8, u8>("codes");
+    codes.put_for(1, 1, SHORT / 2).await?;
+    codes.put_for(2, 2, SHORT).await?;
+    let mut watch = codes.watch();
+    watch.next().await.expect("open");
+    // The first expiry is cancelled, and must not hold up the second.
+    codes.put(1, 1).await?;
+    let gone = async { while watch.next().await.expect("open") != [(1, 1)] {} };
+    timeout(PATIENCE, gone).await.expect("in time");
+    assert_eq!(board.status()?.rows, 2);
+    node.close().await
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use rejoin::net::store::{OpenOptions, RedbStore};
-use rejoin::{Error, Grant, Node, Result, Space};
+use rejoin::{Error, Grant, Node, Restore, Result, Space};
 use tempfile::TempDir;
 
 use crate::reopening::offline;
@@ -53,7 +53,7 @@ async fn a_rename_keeps_handles_and_frees_the_old_name() -> Result<()> {
     assert_ne!(node.space_or_create("board").await?.id(), board.id());
     assert!(matches!(node.rename(&board, "board").await, Err(Error::NameTaken(_))));
     assert!(matches!(node.rename(&board, "a/b").await, Err(Error::Name(_))));
-    assert_eq!(board.name(), "plans");
+    assert_eq!((board.name(), node.space_named("plans")?.id()), ("plans", board.id()));
     board.counter("n").add(1).await?;
     node.close().await?;
     assert_eq!(offline(&home).await?.space_named("plans")?.counter("n").get()?, 1);
@@ -122,7 +122,23 @@ async fn a_store_replaced_under_a_running_node_keeps_its_name_and_peers() -> Res
 async fn a_taken_name_gets_a_number_even_if_it_is_the_longest() -> Result<()> {
     let (name, (ada, _), (bo, _)) = ("n".repeat(64), crate::alone().await?, crate::alone().await?);
     bo.create(&name).await?;
+    bo.create(&format!("{}-2", &name[..62])).await?;
     let ticket = ada.create(&name).await?.ticket(Grant::Write).await?;
-    assert_eq!(bo.join(&ticket).await?.name(), format!("{}-2", &name[..62]));
+    assert_eq!(bo.join(&ticket).await?.name(), format!("{}-3", &name[..62]));
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restored_spaces_get_different_names_when_a_number_is_taken_too() -> Result<()> {
+    let (home, (old, _)) = (folder(), crate::alone().await?);
+    old.create("board-2").await?;
+    let (backup, node) = (home.path().join("backup"), offline(&home).await?);
+    old.backup_all(&backup, false, |_| {}).await?;
+    node.create("board").await?;
+    let restored = node.restore(&backup, Restore::default(), |_| {}).await?;
+    assert_eq!(restored.len(), 2);
+    for (space, _) in restored {
+        assert_eq!(node.space_named(space.name())?.id(), space.id());
+    }
     Ok(())
 }

@@ -4,10 +4,10 @@ use std::time::SystemTime;
 
 use rejoin::core::row::Kind;
 use rejoin::testing::network;
-use rejoin::{Batch, Changed, Result, Scope, Space};
+use rejoin::{Batch, Changed, Error, Result, Scope, Space};
 use tokio::task::JoinHandle;
 
-use crate::PATIENCE;
+use crate::{PATIENCE, alone};
 
 /// Counts each order, and lists it.
 fn count(shop: &Space) -> JoinHandle<Result<()>> {
@@ -50,4 +50,18 @@ async fn a_reaction_does_not_repeat_after_forget_once() {
     for reaction in [first, second] {
         reaction.await.expect("no panic").expect("with its node");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failed_reaction_ends_with_its_error_and_the_next_run_repeats_it() -> Result<()> {
+    let (node, shop) = alone().await?;
+    shop.map("orders").put("o1".to_owned(), 1).await?;
+    let ordered = |change: &Changed| change.read_key().expect("text");
+    let orders = Scope::Object(Kind::LWW_MAP, "orders".into());
+    let failed = shop.react("count", orders, ordered, |_, _| Err(Error::Offline));
+    assert!(matches!(tokio::time::timeout(PATIENCE, failed).await, Ok(Err(Error::Offline))));
+    let again = count(&shop);
+    order(&shop, "o2", 2).await;
+    node.close().await?;
+    again.await.expect("no panic")
 }

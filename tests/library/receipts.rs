@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rejoin::core::clock::Frontier;
 use rejoin::testing::network;
-use rejoin::{Commit, Error, Grant, Node, Quorum, Space};
+use rejoin::{Commit, Error, Grant, Node, PeerId, Quorum, Space};
 
 use crate::{PATIENCE, folder, node};
 
@@ -99,11 +99,12 @@ async fn a_majority_is_one_of_declared_voters() {
 async fn half_of_the_voters_are_no_majority() {
     let net = network(2).await.expect("opens");
     let boards = net.create("board").await.expect("created");
-    let ids: Vec<_> = net.nodes().iter().map(Node::id).collect();
-    boards[0].set_voters(&ids).await.expect("kept");
-    net.cut(0, 1);
-    let half = boards[0].counter("likes").add(1).confirmed_by(Quorum::Majority, SOON).await;
-    assert!(matches!(half, Err(Error::NotConfirmed { got: 1, wanted: 2, .. })), "{half:?}");
+    let away = [PeerId::random(), PeerId::random()];
+    let ids: Vec<_> = net.nodes().iter().map(Node::id).chain(away).collect();
+    boards[0].set_voters(&ids).confirmed(1, PATIENCE).await.expect("on both");
+    let half = boards[0].confirmed_by(&boards[0].token().expect("read"), Quorum::Majority, SOON).await;
+    let Err(Error::NotConfirmed { got: 2, wanted: 3, missing, .. }) = half else { panic!("{half:?}") };
+    assert!(missing.len() == 2 && away.iter().all(|peer| missing.contains(peer)), "{missing:?}");
     net.close().await.expect("closed");
 }
 

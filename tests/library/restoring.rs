@@ -1,5 +1,7 @@
 //! What a restore takes from a backup, and when a backup is not replaced.
 
+use std::time::Duration;
+
 use rejoin::net::backup::Progress;
 use rejoin::testing::network;
 use rejoin::{Error, Restore, Result, Run, Value};
@@ -7,7 +9,7 @@ use serde_json::json;
 
 use crate::merging::counts;
 use crate::reopening::offline;
-use crate::{alone, folder};
+use crate::{alone, folder, until};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_come_only_from_the_same_space_and_the_named_path() -> Result<()> {
@@ -129,4 +131,17 @@ async fn a_backup_is_kept_if_a_space_is_cleared_while_an_earlier_one_is_written(
     assert_eq!(std::fs::read(&backup).expect("a file"), before);
     assert_eq!(std::fs::read_dir(home.path()).expect("a folder").count(), 1, "no draft is left");
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_row_that_has_expired_since_the_backup_is_not_restored() -> Result<()> {
+    let (home, (node, board)) = (folder(), alone().await?);
+    let (backup, codes) = (home.path().join("backup"), board.map::<u8, u8>("codes"));
+    codes.put(1, 1).await?;
+    codes.put_for(2, 2, Duration::from_millis(1)).await?;
+    node.backup_all(&backup, false, |_| {}).await?;
+    until("it expires", || codes.get(&2).is_ok_and(|code| code.is_none())).await;
+    codes.clear().await?;
+    assert_eq!(counts(&board.restore_rows(&backup, None, Run::Write).await?), [("codes", [1, 0, 0, 0])]);
+    node.close().await
 }

@@ -88,7 +88,8 @@ async fn a_service_is_listed_while_it_is_healthy_and_its_device_is_reachable() {
     net.close().await.expect("closed");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// On one thread, the other requests always begin while the first one fetches.
+#[tokio::test]
 async fn concurrent_requests_for_a_key_fetch_it_once() {
     let net = network(1).await.expect("opens");
     let cache = net.create("board").await.expect("created")[0].map::<String, u32>("rates");
@@ -112,7 +113,10 @@ async fn concurrent_requests_for_a_key_fetch_it_once() {
     for asked in all {
         assert_eq!(asked.await.expect("no panic").expect("fetched"), 2);
     }
-    assert_eq!(ask("b", true).await.expect("no panic").expect("fetched"), 3, "another key is another flight");
+    let nested =
+        cache.get_or_insert_with("b".into(), hour, || async { ask("c", true).await.expect("no panic") });
+    let nested = tokio::time::timeout(crate::PATIENCE, nested).await.expect("another key does not wait");
+    assert_eq!(nested.expect("fetched"), 3);
     assert!(cache.expires("a").expect("read").is_some());
     net.close().await.expect("closed");
 }

@@ -110,8 +110,8 @@ fn a_backup_touches_no_file_but_its_own() {
     let refused = write(&path, &[], &mut |_| {});
     assert_eq!(refused, Err(BackupError::Taken { path: part.clone() }));
     assert_eq!(fs::read(&part).unwrap(), b"a letter");
-    // The temporary file of an interrupted backup is reused.
-    fs::write(&part, &fs::read(&path).unwrap()[..BEGIN]).unwrap();
+    // The temporary file of an interrupted backup is reused, even if it is longer than the new backup.
+    fs::write(&part, image()).unwrap();
     write(&path, &[], &mut |_| {}).unwrap();
     assert!(!part.exists());
     verify(&path, &mut |_| {}).unwrap();

@@ -119,6 +119,8 @@ fn a_disk_that_rejects_writes_can_still_be_read() {
         run.commit(&script[0]);
         let mut expected = run.durable.clone();
         if run.refused.len() > before {
+            // The host was told that this commit failed, so the open store must never show it.
+            assert!(run.store.show().is_err() || contents(&run.store).unwrap() == run.shown, "change {n}");
             expected.apply(&first).unwrap();
             there += 1;
         } else {
@@ -127,7 +129,7 @@ fn a_disk_that_rejects_writes_can_still_be_read() {
         assert!(run.reopened() == expected, "change {n}");
     }
     println!("no changes from each of {changes} on: {healed} healed, {there} had to be opened again");
-    assert!(healed > 10 * there);
+    assert!(there > 0 && healed > 10 * there);
 }
 
 #[test]
@@ -174,6 +176,8 @@ fn a_commit_whose_last_sync_failed_is_stored_and_waits_to_be_shown() {
         run.store.show().unwrap();
         run.durable.apply(&script[0]).unwrap();
         assert!(contents(&run.store).unwrap() == run.durable);
+        run.disk.fail(Fault::Change(1));
+        assert!(run.writer.commit(&script[1]).is_err(), "the stored commit must not pass for this one");
         run.writer.set_host(b"name", Some(b"x")).unwrap();
         assert!(run.reopened() == models(&script)[1]);
     }

@@ -212,6 +212,15 @@ mod tests {
     }
 
     #[test]
+    fn the_round_and_the_end_of_a_saga_survive_a_concurrent_record() {
+        let begun = record(&[("seat", Stage::Begun)]);
+        let ended = Record { round: 2, is_complete: true, is_closed: true, ..begun.clone() };
+        for joined in [begun.clone().join(ended.clone()), ended.join(begun)] {
+            assert_eq!((joined.round, joined.is_complete, joined.is_closed), (2, true, true));
+        }
+    }
+
+    #[test]
     fn joining_marks_is_commutative_associative_and_idempotent() {
         let stages = [Stage::Open, Stage::Begun, Stage::Waived, Stage::Done, Stage::Undone];
         let of = |stage| {

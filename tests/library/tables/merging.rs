@@ -84,6 +84,7 @@ async fn a_wrong_write_names_its_cause_and_changes_nothing() -> Result<()> {
     refused(tasks.patch("t1", 5).await, "a record has named fields");
     refused(tasks.unset("t1", &[]).await, "name the field");
     refused(tasks.clone().keyed::<u64>().insert("five", task("x")).await, "type of keys");
+    refused(tasks.clone().keyed::<u64>().replace("five", task("x")).await, "type of keys");
     refused(board.map::<String, u8>("tasks").put("a".into(), 1).await, "is a table");
     let failed = board.batch(|batch| {
         batch.table(&tasks).remove("t1");

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 use std::sync::{Arc, LazyLock};
 
+use futures::StreamExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -256,5 +257,42 @@ async fn a_query_for_keys_holds_one_record_at_a_time() -> Result<()> {
         .into_iter()
         .try_for_each(|key| board.table::<Task>("tasks").insert(key, task(key)).detach())?;
     assert_eq!(board.table::<Counted>("tasks").query().keys()?, ["a", "b", "c"]);
+    node.close().await
+}
+
+#[tokio::test]
+async fn a_live_list_finds_records_again_that_newer_ones_had_pushed_out_of_its_reserve() -> Result<()> {
+    let (node, board) = alone().await?;
+    let tasks = board.table::<Task>("tasks").keyed::<i64>();
+    tasks.index(&["due"]).await?;
+    let query = tasks.query().sort(&["-due"]).limit(2);
+    let (mut live, mut list) = (query.clone().watch_changes(), Vec::new());
+    for due in (0..100).chain((0..100).rev()) {
+        match tasks.get(due)? {
+            None => tasks.insert(due, Task { due: Some(due), ..task("t") }).detach()?,
+            Some(_) => tasks.remove(due).detach()?,
+        }
+        live.catch_up()?.into_iter().for_each(|change| change.apply(&mut list));
+        assert_eq!(list, query.records()?);
+    }
+    node.close().await?;
+    assert!(live.stream().take(3).count().await < 3, "the stream ends with the node");
+    Ok(())
+}
+
+#[tokio::test]
+async fn every_way_to_run_a_query_refuses_a_wrong_field_or_value() -> Result<()> {
+    let (node, board) = alone().await?;
+    let tasks = board.table::<Task>("tasks");
+    tasks.insert("a", task("a")).await?;
+    for (field, words) in [("dnoe", "no field `dnoe`"), ("done", "invalid type")] {
+        let query = tasks.query().equal(field, "true");
+        refused(query.records(), words);
+        refused(query.keys(), words);
+        refused(query.count(), words);
+        refused(query.page(None), words);
+        refused(query.watch_changes().catch_up(), words);
+    }
+    refused(tasks.query().equal("dnoe", true).unreadable(), "no field `dnoe`");
     node.close().await
 }

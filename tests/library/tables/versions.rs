@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use rejoin::{Result, Space, Table, Value};
+use rejoin::{Result, Run, Space, Table, Value};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
@@ -130,5 +130,29 @@ async fn a_step_needs_an_old_and_a_new_field() -> Result<()> {
     for (from, to) in [(&[][..], &["new"][..]), (&["old"], &[])] {
         refused(board.table::<Task>("tasks").step(from, to, |old: u8| old, |new| new), "at least one old");
     }
+    node.close().await
+}
+
+#[tokio::test]
+async fn a_table_adopts_more_than_a_transaction_holds_and_a_merge_keeps_both() -> Result<()> {
+    let (node, board) = alone().await?;
+    let (map, tasks) = (board.map::<String, Task>("tasks"), board.table::<Task>("tasks"));
+    (0..12).try_for_each(|number| map.put(format!("t{number}"), task(&"x".repeat(100_000))).detach())?;
+    assert_eq!(tasks.adopt(&map).await?.copied, 12);
+    let copy = node.create("copy").await?;
+    copy.merge_from(&board, Run::Write).await?;
+    assert!(copy.map("tasks").entries()? == map.entries()?, "old apps still find the map");
+    assert!(copy.table("tasks").records()? == tasks.records()?);
+    node.close().await
+}
+
+#[tokio::test]
+async fn a_step_leaves_the_old_field_alone_when_another_field_changes() -> Result<()> {
+    let (node, club) = alone().await?;
+    let old = club.table::<Json>("prices");
+    let new = old.clone().step(&["cents"], &["euros"], |cents: u32| cents / 100, |euros: u32| euros * 100)?;
+    old.insert("tea", json!({ "cents": 250 })).await?;
+    new.patch("tea", json!({ "hot": true })).await?;
+    assert_eq!(old.get("tea")?.expect("a record")["cents"], 250, "`down` would round it");
     node.close().await
 }
