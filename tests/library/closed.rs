@@ -181,3 +181,25 @@ async fn a_writer_renames_only_itself_and_a_name_is_one_short_line() -> rejoin::
     tokio::time::timeout(PATIENCE, renamed).await.expect("a watch shows the name");
     net.close().await
 }
+
+/// The entries of a snapshot carry no signatures of their authors, so a reader could forge them.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_takes_no_snapshot_from_a_reader() -> rejoin::Result<()> {
+    // Without a log, each sync needs a snapshot.
+    let open =
+        || Node::memory_builder().listen(["/ip4/127.0.0.1/tcp/0".parse().unwrap()]).log_bytes(0).open();
+    let (ada, bo, cy) = (open().await?, open().await?, open().await?);
+    let board = ada.create_closed("board").await?;
+    let reader = join(&bo, &board.invite(Role::Read, HOUR).await?).await;
+    let writer = join(&cy, &board.invite(Role::Write, HOUR).await?).await;
+    cy.pause().await?;
+    board.counter("likes").add(1).await?;
+    equal(&board, &reader).await;
+    ada.pause().await?;
+    cy.resume().await?;
+    let synced = tokio::time::timeout(Duration::from_secs(1), cy.sync(&writer, &bo.addresses()[0])).await;
+    assert_eq!(writer.counter("likes").get()?, 0, "{synced:?}");
+    ada.resume().await?;
+    equal(&board, &writer).await;
+    Ok(())
+}

@@ -2,7 +2,7 @@
 
 use rejoin::{Error, Grant, Node, Space};
 
-use super::{equal, folder, node};
+use super::{equal, folder, node, refused};
 
 /// Waits until a peer is online if `wanted` is true, or until none is if it is false.
 async fn until_online(space: &Space, wanted: bool) {
@@ -30,7 +30,7 @@ async fn writes_during_a_pause_sync_after_resume() {
     let address = ada.addresses().remove(0);
     assert!(matches!(bo.sync(&copy, &address).await, Err(Error::Network(_))));
     let address = bo.addresses().remove(0);
-    assert!(matches!(ada.sync(&board, &address).await, Err(Error::Network(_))));
+    refused(ada.sync(&board, &address).await, "this node is paused");
     assert_eq!(board.status().expect("read").unsynced, 1);
     assert_eq!(board.counter("likes").get().expect("read"), 11);
 

@@ -247,10 +247,11 @@ fn a_device_warns_if_its_relay_was_started_with_no_relay() {
     let (hub, ada) = (Home::empty(), Home::empty());
     let (serving, log) = (hub.serve(&["--no-relay"]), ada.folder().join("log"));
     let mut command = ada.command(&["serve", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"]);
-    command.args(["--log", "json", "--through", &serving.address]);
+    command.args(["--log", "text", "--through", &serving.address]);
     command.stderr(std::fs::File::create(&log).expect("the folder is writable"));
     let _device = Process::start(command);
     wait_for("the warning", || std::fs::read_to_string(&log).is_ok_and(|log| log.contains("does not relay")));
+    assert!(std::fs::read_to_string(&log).expect("read").contains("Z  WARN "), "the log is plain text");
     serving.stop();
 }
 
@@ -330,4 +331,19 @@ fn a_damaged_key_is_reported_and_kept() {
     assert_eq!(std::fs::read(&key).expect("read"), &secret[..31]);
     std::fs::write(&key, &secret).expect("written");
     home.json(&["counter", "add", "board/n"]);
+}
+
+#[test]
+fn a_command_says_what_it_has_left_undone() {
+    let home = Home::with_space("board");
+    for line in ["map put board/m k 5", "counter add board/c", "doc set board/d x 1", "backup saved"] {
+        home.ask(line);
+    }
+    home.line("table adopt board/c --from board/m").refused(ERROR, "is a counter");
+    home.line("table missing board/t owner board/c").refused(ERROR, "is a counter");
+    home.line("restore saved --into-space --path other").refused(ERROR, "no rows at `other`");
+    home.line("table adopt board/t --from board/m").noted("1 key stayed in the map alone");
+    home.line("table index board/t due --drop").noted("had no index on due");
+    home.line("doc rm board/d y").noted("there was nothing at `y`");
+    home.line("purge board").noted("documents keep their history");
 }
