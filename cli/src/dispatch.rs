@@ -50,7 +50,7 @@ async fn on_own_node(data: &Path, request: &Request, show: &mut Show<'_>) -> Res
     }
     let node = arguments::tuned(builder)?.open().await?;
     observe::name(&node);
-    let unusable = node.unusable();
+    let unusable = failure::unusable(&node);
     let mut answer = Answer::new(show);
     let command = async {
         // The hub of a ticket may name other hubs as the holders.
@@ -71,9 +71,8 @@ async fn on_own_node(data: &Path, request: &Request, show: &mut Show<'_>) -> Res
     if !matches!(request.arguments.command, Command::Restore(_) | Command::Doctor | Command::Adopt(_)) {
         serve::incidents(&spaces).iter().for_each(|words| failure::talk(words));
     }
-    for (space, why) in unusable.into_iter().filter(|_| !matches!(request.arguments.command, Command::Doctor))
-    {
-        failure::talk(&format!("the space {space} cannot be used: {why}"));
+    if !matches!(request.arguments.command, Command::Doctor) {
+        unusable.iter().for_each(|space| failure::talk(&space.words));
     }
     closed?;
     Ok(answer.code())

@@ -9,8 +9,10 @@ use rejoin::core::image::ImageError;
 use rejoin::core::store::StoreError;
 use rejoin::net::replica::CLOSED;
 use rejoin::net::store::OpenError as FileError;
-use rejoin::{BackupError, Error};
+use rejoin::{BackupError, Error, Node};
 use rejoin_forms::Mistake;
+
+use crate::escape;
 
 pub(crate) const ERROR: u8 = 1;
 pub(crate) const USAGE: u8 = 2;
@@ -51,7 +53,19 @@ impl Failure {
 
 /// Prints one line on standard error. A closed pipe is ignored.
 pub(crate) fn talk(words: &str) {
-    let _ = writeln!(std::io::stderr(), "rejoin: {}", words.replace('\n', " "));
+    let _ = writeln!(std::io::stderr(), "rejoin: {}", escape::line(words));
+}
+
+/// A failure for each space that cannot be opened. It gives the name of the space, or its id if the name is lost too.
+pub(crate) fn unusable(node: &Node) -> Vec<Failure> {
+    let failures = node.unusable().into_iter().map(|(id, why)| {
+        let called = match node.space_by_id(&id) {
+            Err(Error::Unusable { name: Some(name), .. }) => format!("`{name}`"),
+            _ => id.to_string(),
+        };
+        Failure { words: format!("the space {called} cannot be used: {why}"), ..why.as_ref().into() }
+    });
+    failures.collect()
 }
 
 impl From<Mistake> for Failure {

@@ -19,7 +19,7 @@
 //! | [`arguments`] | the command line and its help |
 //! | [`input`] | input files: encodings, cells, tables |
 //! | [`observe`] | logs, traces, metrics |
-//! | [`failure`], [`phrases`], [`heap`] | exit codes; text for several modules; the allocator's setup |
+//! | [`failure`], [`phrases`], [`escape`], [`heap`] | exit codes; shared text; control characters; the allocator's setup |
 
 mod agreeing;
 mod answer;
@@ -27,6 +27,7 @@ mod arguments;
 mod commands;
 mod dispatch;
 mod doctor;
+mod escape;
 mod failure;
 #[cfg(unix)]
 mod heap;

@@ -18,10 +18,10 @@ use tokio::sync::Notify;
 use crate::agreeing::Agreeing;
 use crate::arguments::{self, Serve};
 use crate::commands::describe_outdated;
-use crate::failure::{Failure, LOCK_PAUSE, LOCK_RETRIES, talk};
+use crate::failure::{Failure, LOCK_PAUSE, LOCK_RETRIES, talk, unusable};
 use crate::observe::{self, Endpoint};
-use crate::phrases;
 use crate::socket::{self, Socket};
+use crate::{escape, phrases};
 
 /// The default listen addresses. Browsers dial the last one.
 const EVERYWHERE: [&str; 3] = ["/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1", "/ip4/0.0.0.0/tcp/0/ws"];
@@ -66,9 +66,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         node = open(data, &builder) => node?,
     };
     observe::name(&node);
-    for (space, why) in node.unusable() {
-        talk(&format!("the space {space} cannot be used: {why}"));
-    }
+    unusable(&node).iter().for_each(|space| talk(&space.words));
     let agreeing = Agreeing::start(data, &node, &options.agree).await?;
     let mut socket = Socket::open(data)?;
     if reader == Reader::Person {
@@ -192,7 +190,7 @@ impl Reader {
     fn tell(self, event: &Value) {
         print(&match self {
             Self::Program => event.to_string(),
-            Self::Person => in_words(event),
+            Self::Person => escape::text(in_words(event)),
         });
     }
 }

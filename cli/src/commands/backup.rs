@@ -12,7 +12,7 @@ use super::progress::with_progress;
 use super::resolve;
 use crate::answer::{Answer, Unit};
 use crate::arguments;
-use crate::failure::{DAMAGED, Failure};
+use crate::failure::{DAMAGED, Failure, unusable};
 use crate::request::absolute;
 
 /// Writes a backup. With `advises`, it also reminds the owner of a closed space to save the device key.
@@ -67,9 +67,9 @@ pub(super) async fn backup(
 
 /// Fails if there is no space or if one is unusable, so that a full backup never omits a space silently.
 fn check_all(node: &Node) -> Result<(), Failure> {
-    if let Some((id, why)) = node.unusable().first() {
-        let words = format!("the space {id} cannot be used: {why}; name the spaces to save, one by one");
-        return Err(Failure { words, ..Failure::from(why.as_ref()) });
+    if let Some(mut failure) = unusable(node).into_iter().next() {
+        failure.words += "; name the spaces to save, one by one";
+        return Err(failure);
     }
     match node.space_count() {
         0 => Err(Failure::other("there is no space yet: create one with `rejoin new NAME`".into())),

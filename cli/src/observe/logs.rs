@@ -18,6 +18,7 @@ use tracing_subscriber::registry::LookupSpan;
 
 use super::fields::Fields;
 use super::identity::NODE;
+use crate::escape;
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -74,7 +75,7 @@ impl Logs {
             let message = said.remove("message");
             let message = message.as_ref().and_then(Value::as_str).unwrap_or_default();
             let fields: String = said.iter().map(|(name, value)| format!(" {name}={value}")).collect();
-            return format!("{time} {level:>5} {message}{fields}").replace('\n', " ");
+            return escape::line(&format!("{time} {level:>5} {message}{fields}"));
         }
         said.insert("time".to_owned(), time.into());
         said.insert("level".to_owned(), level.into());
@@ -82,6 +83,6 @@ impl Logs {
         if let Some(node) = NODE.get() {
             said.insert("node".to_owned(), node.to_string().into());
         }
-        Value::from(said).to_string()
+        escape::json(Value::from(said).to_string())
     }
 }

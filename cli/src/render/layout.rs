@@ -195,8 +195,8 @@ impl Render {
             return plain(token);
         }
         match self {
-            Self::Json | Self::Csv => value.to_string(),
-            Self::Pretty => format!("{value:#}"),
+            Self::Json | Self::Csv => look.visible_json(value.to_string()),
+            Self::Pretty => look.visible_json(format!("{value:#}")),
             Self::Code => {
                 let ticket = data(&value["ticket"]);
                 code::code(&ticket, look.colour)

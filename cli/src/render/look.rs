@@ -7,6 +7,8 @@ use anstyle::{AnsiColor, Style};
 use clap::ColorChoice;
 use terminal_size::terminal_size_of;
 
+use crate::escape;
+
 /// The width of a terminal that reports none.
 const COLUMNS: u16 = 80;
 
@@ -56,16 +58,13 @@ impl Look {
         format!("{style}{text}{style:#}")
     }
 
-    /// Escapes control characters, so that data from peers cannot control the terminal. A pipe gets the raw text.
+    /// Escapes control characters for a terminal. A pipe gets the raw text.
     pub(super) fn visible(self, text: String) -> String {
-        let steers = |letter: char| letter.is_control() && letter != '\n' && letter != '\t';
-        if self.width.is_none() || !text.contains(steers) {
-            return text;
-        }
-        let shown = |letter: char| match steers(letter) {
-            true => letter.escape_default().to_string(),
-            false => letter.to_string(),
-        };
-        text.chars().map(shown).collect()
+        if self.width.is_some() { escape::text(text) } else { text }
+    }
+
+    /// The same for JSON.
+    pub(super) fn visible_json(self, json: String) -> String {
+        if self.width.is_some() { escape::json(json) } else { json }
     }
 }

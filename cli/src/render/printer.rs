@@ -48,7 +48,7 @@ impl Printer {
             Said::Note(words) => talk(&words),
             Said::Value(value) => self.value(&value)?,
             Said::Part(part) if matches!(self.render, Render::Json | Render::Pretty) => {
-                io::stdout().write_all(self.joiner.text(part).as_bytes())?
+                io::stdout().write_all(self.look.visible_json(self.joiner.text(part)).as_bytes())?
             }
             Said::Part(part) if self.render == Render::Csv => {
                 io::stdout().write_all(self.look.visible(self.joiner.text(part)).as_bytes())?

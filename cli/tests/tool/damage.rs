@@ -168,7 +168,9 @@ fn every_command_on_a_damaged_space_reports_the_damage() {
     // The other space keeps working, with a warning on standard error.
     let added = pair.home.run(&["--json", "counter", "add", "other/n"]);
     assert!(added.code == 0 && added.err.contains(&pair.id) && added.err.lines().count() == 1, "{added:?}");
+    assert!(added.err.contains("the space `board` cannot be used"), "{added:?}");
     assert_eq!(added.out, "{\"value\":8}\n");
+    pair.home.line("backup saved").refused(DAMAGED, "name the spaces to save");
     assert_eq!(fs::read(&pair.victim).expect("read"), bytes, "not one byte of the damaged file was changed");
 }
 

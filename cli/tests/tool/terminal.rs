@@ -145,6 +145,19 @@ fn escape_sequences_in_data_do_not_reach_the_terminal() {
     }
 }
 
+/// Regression: an error that listed the fields of a table printed their names raw. A peer could choose those names.
+#[test]
+fn control_characters_in_errors_and_json_do_not_reach_the_terminal() {
+    let home = Home::with_space("board");
+    home.ask(r#"table insert board/t k {"\u001b[2J\u009b":1}"#);
+    home.line("table query board/t --sort due").refused(2, r"choose from \u{1b}[2J\u{9b}");
+    for arguments in [&["export", "board"][..], &["--json", "table", "get", "board/t", "k"]] {
+        let piped = home.run(arguments).fine();
+        assert!(piped.contains('\u{9b}'));
+        assert_eq!(shown(home.command(arguments), 80), piped.replace('\u{9b}', r"\u009b"));
+    }
+}
+
 #[test]
 fn long_commands_show_progress() {
     let home = Home::with_space("board");
