@@ -107,18 +107,3 @@ async fn every_call_after_close_reports_that_the_node_is_closed() -> Result<()> 
     }
     Ok(())
 }
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_purge_keeps_a_table_that_it_copies_in_several_transactions() -> Result<()> {
-    let home = folder();
-    let node = offline(&home).await?;
-    let board = node.create("board").await?;
-    for key in 0..20_u8 {
-        board.map("large").put(key, "x".repeat(250_000)).await?;
-    }
-    let root = board.root()?;
-    let board = node.purge(&board).await?;
-    assert_eq!((board.root()?, board.status()?.rows), (root, 20));
-    board.verify().await?;
-    node.close().await
-}

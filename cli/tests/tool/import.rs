@@ -234,3 +234,14 @@ fn an_input_of_the_wrong_form_is_named() {
     home.line("import board/m saved").refused(1, "use `rejoin restore`");
     assert_eq!(home.piped("import board -", space).noted("`o` was skipped"), "1\n");
 }
+
+#[test]
+fn an_import_writes_no_object_if_one_of_its_paths_holds_another_kind() {
+    let home = Home::with_space("board");
+    for line in ["map put board/a k 1", "map put board/z k 1", "new copy", "counter add copy/z"] {
+        home.ask(line);
+    }
+    let before = home.ask("token copy");
+    home.piped("import copy -", home.line("export board").fine()).refused(1, "is a counter");
+    assert_eq!(home.ask("token copy"), before);
+}

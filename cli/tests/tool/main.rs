@@ -59,6 +59,7 @@ mod nearby;
 mod normal;
 mod observe;
 mod once;
+mod options;
 mod owners;
 mod process;
 mod query;

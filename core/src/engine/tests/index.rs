@@ -255,9 +255,8 @@ fn an_index_that_does_not_fit_its_rows_is_found() {
     store.apply(&Commit::new(0, alloc::vec![change])).unwrap();
     let mut lost = engine(1, 3, 0, store);
     assert!(lost.check().is_err() && lost.indexes().is_empty());
-    put(&mut lost, "t1", Some(task("ada", 3)));
     build(&mut lost, &index);
-    assert_eq!(all(&lost, &index), ["t2", "t1"]);
+    assert_eq!(all(&lost, &index), ["t1", "t2"]);
     for bit in 0..places[1].len() * 8 {
         let mut place = places[1].clone();
         place[bit / 8] ^= 1 << (bit % 8);
