@@ -245,3 +245,12 @@ fn an_import_writes_no_object_if_one_of_its_paths_holds_another_kind() {
     home.piped("import copy -", home.line("export board").fine()).refused(1, "is a counter");
     assert_eq!(home.ask("token copy"), before);
 }
+
+#[test]
+fn a_map_is_exported_as_pairs_even_if_only_its_last_key_is_no_text() {
+    let home = Home::with_space("board");
+    let pairs =
+        json!([json!("a"), json!("b"), json!("c"), json!([1])].map(|key| json!({ "key": key, "value": 1 })));
+    home.piped("import board/m -", pairs.to_string()).fine();
+    assert_eq!(home.ask("export board/m"), pairs);
+}

@@ -1,4 +1,4 @@
-//! Options that several commands share work with each of them.
+//! Options have their effect, also in commands that handle a shared option themselves.
 
 use crate::support::Home;
 
@@ -38,4 +38,15 @@ fn a_value_stays_text_through_a_running_node() {
     home.ask("map put board/m k 17 --text");
     assert_eq!(home.ask("map get board/m k")["value"], "17");
     serving.stop();
+}
+
+#[test]
+fn a_log_is_listed_from_its_end_or_from_a_place() {
+    let home = Home::with_space("board");
+    let [first, ..] = ["a", "b", "c"].map(|entry| home.line(&format!("log append board/l {entry}")).fine());
+    let listed = |options: &str| -> String {
+        let entries = home.ask(&format!("log ls board/l {options}"));
+        entries.as_array().expect("a list").iter().filter_map(|entry| entry["value"].as_str()).collect()
+    };
+    assert_eq!([listed("--last 2"), listed(&format!("--last 2 --from {}", first.trim()))], ["bc", "ab"]);
 }
