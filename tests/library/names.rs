@@ -120,11 +120,13 @@ async fn a_store_replaced_under_a_running_node_keeps_its_name_and_peers() -> Res
 /// Regression: the number made the longest names too long, so joining failed.
 #[tokio::test]
 async fn a_taken_name_gets_a_number_even_if_it_is_the_longest() -> Result<()> {
-    let (name, (ada, _), (bo, _)) = ("n".repeat(64), crate::alone().await?, crate::alone().await?);
+    let (name, (bo, _)) = ("n".repeat(64), crate::alone().await?);
     bo.create(&name).await?;
-    bo.create(&format!("{}-2", &name[..62])).await?;
-    let ticket = ada.create(&name).await?.ticket(Grant::Write).await?;
-    assert_eq!(bo.join(&ticket).await?.name(), format!("{}-3", &name[..62]));
+    for number in [2, 3] {
+        let (ada, _) = crate::alone().await?;
+        let ticket = ada.create(&name).await?.ticket(Grant::Write).await?;
+        assert_eq!(bo.join(&ticket).await?.name(), format!("{}-{number}", &name[..62]));
+    }
     Ok(())
 }
 

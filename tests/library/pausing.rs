@@ -30,7 +30,9 @@ async fn writes_during_a_pause_sync_after_resume() {
     let address = ada.addresses().remove(0);
     assert!(matches!(bo.sync(&copy, &address).await, Err(Error::Network(_))));
     let address = bo.addresses().remove(0);
-    refused(ada.sync(&board, &address).await, "this node is paused");
+    let synced = ada.sync(&board, &address).await;
+    assert!(matches!(synced, Err(Error::Network(_))));
+    refused(synced, "this node is paused");
     assert_eq!(board.status().expect("read").unsynced, 1);
     assert_eq!(board.counter("likes").get().expect("read"), 11);
 

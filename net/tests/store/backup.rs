@@ -111,8 +111,11 @@ fn a_backup_touches_no_file_but_its_own() {
     assert_eq!(refused, Err(BackupError::Taken { path: part.clone() }));
     assert_eq!(fs::read(&part).unwrap(), b"a letter");
     // The temporary file of an interrupted backup is reused, even if it is longer than the new backup.
-    fs::write(&part, image()).unwrap();
-    write(&path, &[], &mut |_| {}).unwrap();
-    assert!(!part.exists());
-    verify(&path, &mut |_| {}).unwrap();
+    let long = image();
+    for leftover in [&long[..BEGIN], &long] {
+        fs::write(&part, leftover).unwrap();
+        write(&path, &[], &mut |_| {}).unwrap();
+        assert!(!part.exists());
+        verify(&path, &mut |_| {}).unwrap();
+    }
 }

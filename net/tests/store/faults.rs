@@ -177,7 +177,7 @@ fn a_commit_whose_last_sync_failed_is_stored_and_waits_to_be_shown() {
         run.durable.apply(&script[0]).unwrap();
         assert!(contents(&run.store).unwrap() == run.durable);
         run.disk.fail(Fault::Change(1));
-        assert!(run.writer.commit(&script[1]).is_err(), "the stored commit must not pass for this one");
+        assert!(run.writer.commit(&script[1]).is_err(), "this commit did not reach the disk");
         run.writer.set_host(b"name", Some(b"x")).unwrap();
         assert!(run.reopened() == models(&script)[1]);
     }

@@ -266,7 +266,7 @@ fn only_a_writer_adopts_and_only_from_the_named_device() {
     assert_eq!(admin.adopt(NOW, &removed).unwrap().0, 1);
 }
 
-/// The removed device's own deletion came first there, so its log credits that delta with the kill.
+/// Each device applies its own deletion first, so the test covers both orders.
 #[test]
 fn a_revoked_deletion_restores_nothing_that_a_member_has_deleted_too() {
     let mut pair = members();
