@@ -140,6 +140,55 @@ async fn undo_takes_back_own_fields_and_leaves_those_of_others() -> Result<()> {
     pair.net.close().await
 }
 
+/// An undo left `{}` where a patch had made a map. The earlier value was lost, and a typed app could not read the record.
+#[tokio::test]
+async fn undo_of_a_first_entry_restores_the_field_and_keeps_entries_of_others() -> Result<()> {
+    let pair = Pair::new().await?;
+    let ([ada, bo], board) = (pair.tables::<serde_json::Value>("tasks"), &pair.spaces[0]);
+    board.keep_undo(20).await?;
+    for record in [json!({}), json!({ "tags": null }), json!({ "tags": ["old"] })] {
+        for (meets, redoes) in [(false, false), (false, true), (true, false)] {
+            ada.replace("t1", record.clone()).await?;
+            pair.meet().await?;
+            bo.patch_at("t1", &["tags"], json!({ "blue": 1 })).await?;
+            ada.patch_at("t1", &["tags"], json!({ "red": 1 })).await?;
+            let mut merged = json!({ "tags": { "blue": 1 } });
+            if meets {
+                pair.meet().await?;
+            }
+            board.undo().await?;
+            assert_eq!(ada.get("t1")?.as_ref(), Some(if meets { &merged } else { &record }));
+            if redoes {
+                board.redo().await?;
+                merged["tags"]["red"] = json!(1);
+            }
+            pair.meet().await?;
+            assert_eq!(bo.get("t1")?, Some(merged));
+        }
+    }
+    pair.net.close().await
+}
+
+/// An undo looked only at the fields that the batch had written, so those that it had removed stayed lost.
+#[tokio::test]
+async fn undo_restores_a_record_that_one_batch_removed_and_created_again() -> Result<()> {
+    let (node, board) = alone().await?;
+    let tasks = board.table::<serde_json::Value>("tasks");
+    let votes: serde_json::Map<_, _> = (0..2000).map(|voter| (voter.to_string(), json!(1))).collect();
+    let record = json!({ "title": "Ship", "votes": votes });
+    board.keep_undo(9).await?;
+    tasks.insert("t1", record.clone()).await?;
+    let again = board.batch(|batch| {
+        batch.table(&tasks).remove("t1");
+        batch.table(&tasks).upsert("t1", json!({ "done": true }));
+        Ok(())
+    });
+    again.await?;
+    board.undo().await?;
+    assert_eq!(tasks.get("t1")?, Some(record));
+    node.close().await
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn merging_two_spaces_unites_the_fields_and_a_restart_keeps_the_index() -> Result<()> {
     let home = folder();

@@ -74,6 +74,38 @@ async fn a_batch_and_its_undo_see_their_own_references() -> Result<()> {
     node.close().await
 }
 
+/// An undo restored records one by one. In a circle each lacked its target, so none returned.
+#[tokio::test]
+async fn undo_restores_a_circle_of_records_unless_a_target_is_gone() -> Result<()> {
+    let pair = Pair::new().await?;
+    let ([people, theirs], board) = (pair.tables::<serde_json::Value>("people"), &pair.spaces[0]);
+    let [teams, their_teams] = pair.tables::<serde_json::Value>("teams");
+    teams.insert("red", json!({})).await?;
+    for (name, partner, team) in
+        [("a", "b", None), ("b", "a", None), ("c", "d", None), ("d", "c", Some("red"))]
+    {
+        people.insert(name, json!({ "partner": partner, "team": team })).await?;
+    }
+    people.holds("partner", &people).await?;
+    people.holds("team", &teams).await?;
+    board.keep_undo(9).await?;
+    let all = people.records()?;
+    people.clear().await?;
+    pair.meet().await?;
+    their_teams.remove("red").await?;
+    pair.meet().await?;
+    assert_eq!(board.undo().await?.map(|undone| (undone.rows, undone.left)), Some((2, 2)));
+    assert_eq!(people.records()?, all[..2]);
+    assert_eq!((board.redo().await?.map(|undone| undone.rows), people.len()?), (Some(2), 0));
+
+    board.undo().await?;
+    pair.meet().await?;
+    theirs.insert("e", json!({ "partner": "b" })).await?;
+    pair.meet().await?;
+    assert_eq!((board.redo().await?.map(|undone| undone.left), people.len()?), (Some(2), 3));
+    pair.net.close().await
+}
+
 /// The index of a hold must list the reference that lost, because a removal of the winner brings it back.
 #[tokio::test]
 async fn a_reference_that_lost_does_not_return_without_its_target() -> Result<()> {

@@ -76,16 +76,21 @@ impl Hold {
         Some(field(&Value::Map(StampedRecord::of(entries)?.into_fields()), &self.field).clone())
     }
 
-    /// Makes sure that no other record refers to a row, and that none will after a sync.
-    pub(super) fn release<W: WriteRows>(&self, rows: &mut W, target: &RowKey) -> Refusable<W> {
+    /// Makes sure that only `leaving` records refer to a row, and that no other will after a sync.
+    pub(super) fn release<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        target: &RowKey,
+        leaving: &[&RowKey],
+    ) -> Refusable<W> {
         let Ok(key) = decode_element(target.element()) else { return Ok(Ok(())) };
         let spellings = key.spellings().map_or(alloc::vec![key.clone()], Vec::from);
         let refers = |entries: &[Entry]| self.reference(entries).is_some_and(|to| spellings.contains(&to));
         let (holders, mut holder, mut hidden) = (table(&self.holder)?, None, Vec::new());
         rows.scan_referring(&holders, &self.field, &spellings, &mut |row, entries| {
-            if row != target && refers(entries) {
+            if refers(entries) && !leaving.contains(&row) {
                 holder = decode_element(row.element()).ok();
-            } else if row != target && entries.len() > 1 && entries.chunks(1).any(refers) {
+            } else if entries.len() > 1 && entries.chunks(1).any(refers) && !leaving.contains(&row) {
                 hidden.extend(StampedRecord::of(entries).map(|record| (row.clone(), record)));
             }
             if holder.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
@@ -147,14 +152,60 @@ pub(super) fn put<W: WriteRows>(rows: &mut W, row: RowKey, record: StampedRecord
 
 /// Removes a record, unless another holds it.
 pub(super) fn remove<W: WriteRows>(rows: &mut W, row: RowKey) -> Refusable<W> {
-    if !rows.entries(&row)?.is_empty() {
-        for hold in Hold::on(rows, &row.object())? {
-            if let Err(refused) = hold.release(rows, &row)? {
-                return Ok(Err(refused));
-            }
-        }
+    if !rows.entries(&row)?.is_empty()
+        && let Err(refused) = release(rows, &row, &[&row])?
+    {
+        return Ok(Err(refused));
     }
     rows.remove(row).map(Ok)
+}
+
+/// Removes records, except those that a remaining record holds. Returns how many it has removed.
+pub(super) fn remove_together<W: WriteRows>(
+    rows: &mut W,
+    mut leaving: Vec<&RowKey>,
+) -> Result<usize, W::Error> {
+    narrow(&mut leaving, &mut |row, leaving| Ok::<_, W::Error>(release(rows, row, leaving)?.is_ok()))?;
+    leaving.iter().try_for_each(|row| rows.remove((*row).clone()))?;
+    Ok(leaving.len())
+}
+
+/// Checks new records that were stored without [`put`], and removes those that lack a target. Returns how many stay.
+pub(super) fn keep_complete<W: WriteRows>(rows: &mut W, mut new: Vec<&RowKey>) -> Result<usize, W::Error> {
+    narrow(&mut new, &mut |row, _| {
+        let record = StampedRecord::of(&rows.entries(row)?).unwrap_or_default();
+        // `put` excuses a missing target that the stored record already names.
+        rows.remove(row.clone())?;
+        Ok::<_, W::Error>(put(rows, row.clone(), record)?.is_ok())
+    })?;
+    Ok(new.len())
+}
+
+/// Drops rows from a group until each remaining one passes a test against that group.
+fn narrow<E>(
+    group: &mut Vec<&RowKey>,
+    passes: &mut impl FnMut(&RowKey, &[&RowKey]) -> Result<bool, E>,
+) -> Result<(), E> {
+    let (mut at, mut passed) = (0, 0);
+    while passed < group.len() {
+        at %= group.len();
+        if passes(group[at], group)? {
+            (at, passed) = (at + 1, passed + 1);
+        } else {
+            group.remove(at);
+            passed = 0;
+        }
+    }
+    Ok(())
+}
+
+fn release<W: WriteRows>(rows: &mut W, row: &RowKey, leaving: &[&RowKey]) -> Refusable<W> {
+    for hold in Hold::on(rows, &row.object())? {
+        if let Err(refused) = hold.release(rows, row, leaving)? {
+            return Ok(Err(refused));
+        }
+    }
+    Ok(Ok(()))
 }
 
 fn no_target(Hold { holder, field, target }: &Hold, key: &Value) -> DataError {

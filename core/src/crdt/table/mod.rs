@@ -188,7 +188,7 @@ impl TableView {
         let removed = rows_of::keys_of(&self.object, rows)?;
         removed.iter().try_for_each(|row| rows.remove(row.clone()))?;
         for hold in Hold::on(rows, &self.object)? {
-            removed.iter().try_for_each(|row| Ok::<_, W::Error>(hold.release(rows, row)??))?;
+            removed.iter().try_for_each(|row| Ok::<_, W::Error>(hold.release(rows, row, &[])??))?;
         }
         Ok(())
     }

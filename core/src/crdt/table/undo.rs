@@ -5,87 +5,102 @@ use alloc::vec::Vec;
 
 use super::holds;
 use crate::clock::Timestamp;
-use crate::row::record::value_at;
+use crate::row::record::{is_below, value_at};
 use crate::row::{Did, FieldEdit, Fields, Stamp, StampedRecord, Undone, WriteRows};
-
-/// What undoes one row.
-enum Reversal {
-    /// The transaction only wrote the record again, because another holds it.
-    Nothing,
-    /// Other writes have replaced the change.
-    Overtaken,
-    Put(StampedRecord),
-    Remove,
-}
+use crate::value::Value;
 
 /// Undoes the changes of records, and counts them in `undone`.
+///
+/// Records can hold each other in a circle. So they return together before the edits, and are removed together after them.
 pub(in crate::crdt) fn take_back<W: WriteRows>(
     rows: &mut W,
-    mut waiting: Vec<&Did>,
+    changes: Vec<&Did>,
     undone: &mut Undone,
 ) -> Result<(), W::Error> {
-    // A hold can refuse a row until another row is undone.
-    loop {
-        let mut refused = Vec::new();
-        for did in &waiting {
-            let outcome = match reversal(rows, did)? {
-                Reversal::Nothing => continue,
-                Reversal::Overtaken => {
-                    undone.left += 1;
-                    continue;
+    let now = Stamp::new(rows.time(), &rows.author());
+    let (mut restored, mut edited, mut removed) = (Vec::new(), Vec::new(), Vec::new());
+    for did in changes {
+        let before = StampedRecord::of_payloads(did.before.iter().map(|was| &was.payload[..]));
+        let after = StampedRecord::of_payloads(did.wrote.iter().filter_map(|wrote| wrote.payload.as_deref()));
+        match (before, after, StampedRecord::of(&rows.entries(&did.key)?)) {
+            // The transaction only wrote the record again, because another holds it.
+            (Some(before), Some(after), _) if before.fields() == after.fields() => continue,
+            (Some(before), Some(after), Some(live)) => {
+                if let Some(record) = revert(&before, &after, live, now) {
+                    edited.push((&did.key, record));
                 }
-                Reversal::Put(record) => holds::put(rows, did.key.clone(), record)?,
-                Reversal::Remove => holds::remove(rows, did.key.clone())?,
-            };
-            match outcome {
-                Ok(()) => undone.rows += 1,
-                Err(_) => refused.push(*did),
+            }
+            (Some(before), None, None) => {
+                if let Ok(payload) = before.encode() {
+                    rows.put(did.key.clone(), payload)?;
+                    restored.push(&did.key);
+                }
+            }
+            (None, Some(after), Some(live))
+                if live
+                    .stamps()
+                    .all(|(path, stamp)| stamp.author == now.author || after.newest(path) >= Some(stamp)) =>
+            {
+                removed.push(&did.key);
+            }
+            _ => {}
+        }
+        undone.left += 1;
+    }
+    let mut done = holds::keep_complete(rows, restored)?;
+    for (row, record) in edited {
+        done += usize::from(holds::put(rows, row.clone(), record)?.is_ok());
+    }
+    done += holds::remove_together(rows, removed)?;
+    undone.rows += done as u64;
+    undone.left -= done as u64;
+    Ok(())
+}
+
+/// Restores each field that still shows what the transaction wrote. `None` if there is no such field.
+fn revert(
+    before: &StampedRecord,
+    after: &StampedRecord,
+    mut live: StampedRecord,
+    now: Stamp,
+) -> Option<StampedRecord> {
+    let [old, new, shown] = [before, after, &live].map(StampedRecord::fields);
+    let (mut edits, mut has_retracted) = (Vec::<(Option<Stamp>, FieldEdit)>::new(), false);
+    let is_written =
+        |path: &[String]| after.stamp_at(path).is_some_and(|stamp| before.stamp_at(path) != Some(stamp));
+    let mut paths = paths_below(&[], [Some(&old), Some(&new)]);
+    while let Some(path) = paths.pop() {
+        let (was, wrote) = (value_at(&old, &path), value_at(&new, &path));
+        if was == wrote {
+            continue;
+        }
+        // The undo of a later transaction may have restored the value under a stamp of its own.
+        let is_own = value_at(&shown, &path) == wrote
+            && live
+                .newest(&path)
+                .is_none_or(|last| last.author == now.author || Some(last) == after.newest(&path));
+        let is_patched = !is_written(&[]) && !is_written(&path);
+        let maps = [was, wrote].map(|value| value.and_then(Value::as_map));
+        let goes_by_entry = match maps {
+            [Some(_), Some(_)] => true,
+            // A redo repeats the patches that the undo has retracted.
+            [Some(_), None] => before.stamps().any(|(other, _)| is_below(other, &path)),
+            [None, _] => !is_own,
+        };
+        let mut below = paths_below(&path, maps);
+        if is_patched && goes_by_entry && !below.is_empty() {
+            paths.append(&mut below);
+        } else if is_own {
+            let (age, edit) = (before.last_change(&path[0]), FieldEdit { value: was.cloned(), path });
+            // The patch has made a map of this field. A write of the old value would replace what others add to that map concurrently.
+            if is_patched && live.retract_for(&edit, now.author) {
+                has_retracted = true;
+            } else {
+                edits.insert(edits.partition_point(|(other, _)| *other <= age), (age, edit));
             }
         }
-        if refused.is_empty() || refused.len() == waiting.len() {
-            undone.left += refused.len() as u64;
-            return Ok(());
-        }
-        waiting = refused;
     }
-}
-
-fn reversal<W: WriteRows>(rows: &W, did: &Did) -> Result<Reversal, W::Error> {
-    let before = StampedRecord::of_payloads(did.before.iter().map(|was| &was.payload[..]));
-    let after = StampedRecord::of_payloads(did.wrote.iter().filter_map(|wrote| wrote.payload.as_deref()));
-    let (live, now) = (StampedRecord::of(&rows.entries(&did.key)?), Stamp::new(rows.time(), &rows.author()));
-    Ok(match (before, after, live) {
-        (Some(before), Some(after), _) if before.fields() == after.fields() => Reversal::Nothing,
-        (Some(before), Some(after), Some(live)) => revert(&before, &after, live, now),
-        (Some(before), None, None) => Reversal::Put(before),
-        (None, Some(after), Some(live))
-            if live
-                .stamps()
-                .all(|(path, stamp)| stamp.author == now.author || after.newest(path) >= Some(stamp)) =>
-        {
-            Reversal::Remove
-        }
-        _ => Reversal::Overtaken,
-    })
-}
-
-/// Writes the old value of each field that still shows what the transaction wrote.
-fn revert(before: &StampedRecord, after: &StampedRecord, mut live: StampedRecord, now: Stamp) -> Reversal {
-    let [old, new, shown] = [before, after, &live].map(StampedRecord::fields);
-    let mut edits: Vec<(Option<Stamp>, FieldEdit)> = Vec::new();
-    for path in changed_paths(before, after, [&old, &new]) {
-        let (was, wrote) = (value_at(&old, &path), value_at(&new, &path));
-        // The undo of a later transaction may have restored the value under a stamp of its own.
-        let is_own = live
-            .newest(&path)
-            .is_some_and(|last| last.author == now.author || Some(last) == after.newest(&path));
-        if was != wrote && value_at(&shown, &path) == wrote && is_own {
-            let age = before.last_change(&path[0]);
-            let at = edits.partition_point(|(other, _)| *other <= age);
-            edits.insert(at, (age, FieldEdit { value: was.cloned(), path }));
-        }
-    }
-    let Some((mut last, _)) = edits.first().cloned() else { return Reversal::Overtaken };
+    let Some(&(mut last, _)) = edits.first() else { return has_retracted.then_some(live) };
     let mut stamp = live.stamp_for(edits.iter().map(|(_, edit)| edit), now);
     for (age, edit) in edits {
         // The fields keep the order of their old stamps, because schema steps read it.
@@ -93,25 +108,13 @@ fn revert(before: &StampedRecord, after: &StampedRecord, mut live: StampedRecord
         last = age;
         live.add(stamp, edit);
     }
-    Reversal::Put(live)
+    Some(live)
 }
 
-/// The paths that a transaction wrote. A whole record counts as its top-level fields.
-fn changed_paths(
-    before: &StampedRecord,
-    after: &StampedRecord,
-    [old, new]: [&Fields; 2],
-) -> Vec<Vec<String>> {
-    let mut paths: Vec<Vec<String>> = Vec::new();
-    for (path, _) in after.stamps().filter(|write| before.stamps().all(|was| was != *write)) {
-        if path.is_empty() {
-            let names = old.keys().chain(new.keys().filter(|name| !old.contains_key(*name)));
-            return names.map(|name| alloc::vec![name.clone()]).collect();
-        }
-        // A write above has the old value of this path too.
-        if paths.last().is_none_or(|above| !path.starts_with(above)) {
-            paths.push(path.to_vec());
-        }
-    }
-    paths
+/// The paths of the entries that either of two maps at `path` has.
+fn paths_below(path: &[String], maps: [Option<&Fields>; 2]) -> Vec<Vec<String>> {
+    let empty = Fields::new();
+    let [old, new] = maps.map(|map| map.unwrap_or(&empty));
+    let names = old.keys().chain(new.keys().filter(|name| !old.contains_key(*name)));
+    names.map(|name| [path, core::slice::from_ref(name)].concat()).collect()
 }

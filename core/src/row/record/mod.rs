@@ -148,6 +148,30 @@ impl StampedRecord {
         self.writes.iter().map(|write| (&write.edit.path[..], write.stamp))
     }
 
+    /// The stamp of the write at exactly this path.
+    pub(crate) fn stamp_at(&self, path: &[String]) -> Option<Stamp> {
+        self.stamps().find(|(other, _)| *other == path).map(|(_, stamp)| stamp)
+    }
+
+    /// Drops an author's writes below the path of an edit, if that has the effect of the edit. Returns whether it has.
+    ///
+    /// Unlike the edit, this replaces no concurrent write. But the writes return with a concurrent entry that has them.
+    pub(crate) fn retract_for(&mut self, edit: &FieldEdit, author: [u8; 4]) -> bool {
+        let is_dropped =
+            |write: &StampedEdit| write.stamp.author == author && is_below(&write.edit.path, &edit.path);
+        if !self.writes.iter().any(is_dropped) {
+            return false;
+        }
+        let (mut wanted, mut rest) = (self.fields(), self.clone());
+        edit.clone().apply(&mut wanted);
+        rest.writes.retain(|write| !is_dropped(write));
+        let is_same = rest.fields() == wanted;
+        if is_same {
+            *self = rest;
+        }
+        is_same
+    }
+
     /// A stamp for edits that are made `now`. It beats all that they replace, whatever the clocks were.
     pub(crate) fn stamp_for<'a>(&self, edits: impl Iterator<Item = &'a FieldEdit>, now: Stamp) -> Stamp {
         let Some(Stamp { epoch, time, .. }) = edits.filter_map(|edit| self.newest(&edit.path)).max() else {
@@ -211,6 +235,10 @@ impl FieldEdit {
 pub(crate) fn value_at<'a>(fields: &'a Fields, path: &[String]) -> Option<&'a Value> {
     let (name, outer) = path.split_last()?;
     outer.iter().try_fold(fields, |fields, name| fields.get(name)?.as_map())?.get(name)
+}
+
+pub(crate) fn is_below(path: &[String], above: &[String]) -> bool {
+    path.len() > above.len() && path.starts_with(above)
 }
 
 fn remove_at(fields: &mut Fields, path: &[String]) {

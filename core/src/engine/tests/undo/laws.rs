@@ -6,9 +6,13 @@ use alloc::string::String;
 use rejoin_testkit::properties;
 
 use super::*;
+use crate::crdt::text::{Grow, Unit};
 use crate::crdt::{
-    BoundedCounterView, FlagView, Keys, ListView, LogView, LwwRegisterView, MvRegisterView, OnceKey, Place,
+    BoundedCounterView, FlagView, Hold, Keys, ListView, LogView, LwwRegisterView, MvRegisterView, OnceKey,
+    Place, TableView, TextView,
 };
+use crate::row::FieldEdit;
+use crate::value::Value;
 
 /// The visible content of all views.
 fn shown(engine: &Engine<MemoryStore>) -> String {
@@ -45,11 +49,64 @@ fn shown(engine: &Engine<MemoryStore>) -> String {
             MvRegisterView::at("mv").unwrap().values(&rows).unwrap(),
             FlagView::at("f").unwrap().is_enabled(&rows).unwrap(),
             [0, 1, 2].map(|row| values(engine, row)),
+            [0, 1, 2].map(|key| table().get(&rows, &Value::Int(key)).unwrap()),
+            TextView::at("x").unwrap().load(&rows).unwrap().spans(),
         )
     )
 }
 
-/// One write, chosen from all types. A write that is impossible in the current state is skipped.
+fn table() -> TableView {
+    TableView::at("records").unwrap()
+}
+
+/// One write of a record, at any depth.
+fn table_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
+    let (key, n) = (Value::Int((n % 2).into()), usize::from(n / 2));
+    let path =
+        ["a", "b", "a/a", "a/b", "a/a/a", "a/a/b", "b/a"][n % 7].split('/').map(String::from).collect();
+    let nested = |value| Value::Map([("a".into(), value)].into());
+    let value = [Value::Null, Value::Int(what.into()), nested(Value::Null), nested(nested(Value::Null))]
+        [n % 4]
+        .clone();
+    match what % 8 {
+        0 => table().remove(tx, &key),
+        1 => table().insert(tx, &key, [("a".into(), value)].into()),
+        2 => table().upsert(tx, &key, alloc::vec![FieldEdit { path, value: None }]),
+        _ => table().upsert(tx, &key, alloc::vec![FieldEdit { path, value: Some(value) }]),
+    }
+}
+
+/// One write of records that hold each other.
+fn hold_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
+    Hold { holder: "records".into(), field: "next".into(), target: "records".into() }.declare(tx)?;
+    let [key, next] = [n % 3, n / 3 % 3].map(|key| Value::Int(key.into()));
+    let done = match what % 8 {
+        0 => table().clear(tx),
+        1 => table().remove(tx, &key),
+        2 => table().upsert(tx, &key, alloc::vec![FieldEdit::of("next", None)]),
+        _ => table().upsert(tx, &key, alloc::vec![FieldEdit::of("next", Some(next))]),
+    };
+    if matches!(done, Err(WriteError::Data(_))) { Ok(()) } else { done }
+}
+
+/// One write of letters, marks, blocks or embedded values.
+fn text_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
+    let mut text = TextView::at("x").unwrap().load(tx)?;
+    let (length, value) = (text.len(Unit::Chars), Value::Int(n.into()));
+    let at = usize::from(n) % (length + 1);
+    let range = at..length.min(at + usize::from(what % 7));
+    match what % 9 {
+        0 => text.set(tx, ["", "one", "one two", "two\none"][usize::from(n % 4)]),
+        1 | 2 => text.mark(tx, Unit::Chars, range, "size", &value, Grow::After),
+        3 => text.mark(tx, Unit::Chars, range, "size", &Value::Null, Grow::After),
+        4 => text.set_block(tx, Unit::Chars, at, &value),
+        5 => text.embed(tx, Unit::Chars, at, &value),
+        6 => text.replace(tx, Unit::Chars, range, ""),
+        _ => text.replace(tx, Unit::Chars, range, "aö\n😀b"),
+    }
+}
+
+/// One write, chosen from the other types. A write that is impossible in the current state is skipped.
 fn step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     let (list, log) = (ListView::at("l").unwrap(), LogView::at("log").unwrap());
     let (map, set) = (LwwMapView::at("m").unwrap(), OrSetView::at("s").unwrap());
@@ -88,46 +145,66 @@ fn step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     }
 }
 
+/// Transactions, each with its writes and the rest that follows it.
+type Acts = Vec<(Vec<(u8, u8)>, u8)>;
+
 properties! {
     sample = 25;
-    /// Undos go back through all earlier states, and redos go forward again. Some steps share a commit, some are saved, and the store may
-    /// be reopened in between.
-    fn undos_lead_back_and_redos_forth(acts: Vec<(Vec<(u8, u8)>, u8)>, rests: Vec<u8>) -> bool {
-        let (mut pair, mut seed) = (alone(), 10);
-        let mut rests = rests.into_iter().cycle();
-        let mut rest = |pair: &mut Pair, rest: Option<u8>| match rest.unwrap_or(0) % 5 {
-            0 => pair.save(),
-            1 => {
-                seed += 1;
-                reopen(pair, seed);
-            }
-            _ => {}
-        };
-        let mut states = alloc::vec![shown(&pair.engines[0])];
-        for (steps, after) in acts.into_iter().take(30) {
-            let write = |tx: &mut Tx<'_>| steps.into_iter().take(5).try_for_each(|(what, n)| step(tx, what, n));
-            if pair.engines[0].write(NOW, write).unwrap().1.is_some() {
-                states.push(shown(&pair.engines[0]));
-            }
-            rest(&mut pair, Some(after));
-        }
-        let mut sound = pair.engines[0].undo_depth() == (states.len() - 1, 0);
-        for before in states.iter().rev().skip(1) {
-            sound &= undo(&mut pair.engines[0]).is_some_and(|[_, left, kept]| left + kept == 0);
-            sound &= shown(&pair.engines[0]) == *before;
-            rest(&mut pair, rests.next());
-        }
-        for after in states.iter().skip(1) {
-            sound &= redo(&mut pair.engines[0]).is_some_and(|[_, left, kept]| left + kept == 0);
-            sound &= shown(&pair.engines[0]) == *after;
-            rest(&mut pair, rests.next());
-        }
-        for before in states.iter().rev().skip(1) {
-            undo(&mut pair.engines[0]);
-            sound &= shown(&pair.engines[0]) == *before;
-        }
-        pair.save();
-        pair.engines[0].check().unwrap();
-        sound && undo(&mut pair.engines[0]).is_none()
+    fn undos_lead_back_and_redos_forth(acts: Acts, rests: Vec<u8>) -> bool {
+        revisits(acts, rests, step)
     }
+
+    fn so_do_those_of_nested_fields(acts: Acts, rests: Vec<u8>) -> bool {
+        revisits(acts, rests, table_step)
+    }
+
+    fn so_do_those_of_held_records(acts: Acts, rests: Vec<u8>) -> bool {
+        revisits(acts, rests, hold_step)
+    }
+
+    fn so_do_those_of_rich_text(acts: Acts, rests: Vec<u8>) -> bool {
+        revisits(acts, rests, text_step)
+    }
+}
+
+/// Undos go back through all earlier states, and redos go forward again. Some steps share a commit, some are saved, and the store may
+/// be reopened in between.
+fn revisits(acts: Acts, rests: Vec<u8>, step: fn(&mut Tx<'_>, u8, u8) -> Result<(), WriteError>) -> bool {
+    let (mut pair, mut seed) = (alone(), 10);
+    let mut rests = rests.into_iter().cycle();
+    let mut rest = |pair: &mut Pair, rest: Option<u8>| match rest.unwrap_or(0) % 5 {
+        0 => pair.save(),
+        1 => {
+            seed += 1;
+            reopen(pair, seed);
+        }
+        _ => {}
+    };
+    let mut states = alloc::vec![shown(&pair.engines[0])];
+    for (steps, after) in acts.into_iter().take(30) {
+        let write = |tx: &mut Tx<'_>| steps.into_iter().take(5).try_for_each(|(what, n)| step(tx, what, n));
+        if pair.engines[0].write(NOW, write).unwrap().1.is_some() {
+            states.push(shown(&pair.engines[0]));
+        }
+        pair.engines[0].end_undo_step();
+        rest(&mut pair, Some(after));
+    }
+    let mut sound = pair.engines[0].undo_depth() == (states.len() - 1, 0);
+    for before in states.iter().rev().skip(1) {
+        sound &= undo(&mut pair.engines[0]).is_some_and(|[_, left, kept]| left + kept == 0);
+        sound &= shown(&pair.engines[0]) == *before;
+        rest(&mut pair, rests.next());
+    }
+    for after in states.iter().skip(1) {
+        sound &= redo(&mut pair.engines[0]).is_some_and(|[_, left, kept]| left + kept == 0);
+        sound &= shown(&pair.engines[0]) == *after;
+        rest(&mut pair, rests.next());
+    }
+    for before in states.iter().rev().skip(1) {
+        undo(&mut pair.engines[0]);
+        sound &= shown(&pair.engines[0]) == *before;
+    }
+    pair.save();
+    pair.engines[0].check().unwrap();
+    sound && undo(&mut pair.engines[0]).is_none()
 }
