@@ -34,15 +34,20 @@ pub(crate) struct Import {
 }
 
 #[derive(Debug, Args)]
-#[command(after_help = "\
-Lines: {\"map\": PATH, \"put\": KEY, \"value\": V}  {\"map\": PATH, \"rm\": KEY}  {\"counter\": PATH, \"add\": N}
-       {\"bounded\": PATH, \"add\": N}  {\"bounded\": PATH, \"take\": N}  {\"bounded\": PATH, \"give\": N, \"to\": REPLICA}
-       {\"set\": PATH, \"add\": E}  {\"set\": PATH, \"rm\": E}  {\"register\": PATH, \"put\": V}
-       {\"list\": PATH, \"push\": V}  {\"log\": PATH, \"append\": V}  {\"fenced\": PATH, \"token\": N, \"put\": V}
-       {\"table\": PATH, \"insert\": KEY, \"record\": R}  the same with \"upsert\" or \"replace\"  {\"table\": PATH, \"rm\": KEY}
-       {\"table\": PATH, \"patch\": KEY, \"record\": R}  the same with \"at\": FIELD  {\"table\": PATH, \"patch\": KEY, \"unset\": FIELD}
-       {\"text\": PATH, \"put\": S}  {\"text\": PATH, \"push\": S}  {\"text\": PATH, \"from\": N, \"to\": N, \"insert\": S}
-       {\"text\": PATH, \"from\": N, \"to\": N, \"mark\": NAME, \"value\": V}  both with positions also take \"unit\"")]
+#[command(after_help = r#"Lines:
+  {"map": PATH, "put": KEY, "value": V}         {"map": PATH, "rm": KEY}
+  {"set": PATH, "add": E}                       {"set": PATH, "rm": E}
+  {"list": PATH, "push": V}                     {"log": PATH, "append": V}
+  {"fenced": PATH, "token": N, "put": V}        {"register": PATH, "put": V}
+  {"counter": PATH, "add": N}                   {"bounded": PATH, "add": N}
+  {"bounded": PATH, "give": N, "to": REPLICA}   {"bounded": PATH, "take": N}
+  {"table": PATH, "insert": KEY, "record": R}   or "upsert", or "replace"
+  {"table": PATH, "patch": KEY, "record": R}    also takes "at": FIELD
+  {"table": PATH, "patch": KEY, "unset": FIELD} {"table": PATH, "rm": KEY}
+  {"text": PATH, "put": S}                      {"text": PATH, "push": S}
+  {"text": PATH, "from": N, "to": N, "insert": S}
+  {"text": PATH, "from": N, "to": N, "mark": NAME, "value": V}
+The last two also take "unit"."#)]
 pub(crate) struct Batch {
     /// The space's name, or the start of its id.
     pub(crate) space: String,

@@ -17,19 +17,21 @@ pub(super) async fn query(node: &Node, asked: &Query, answer: &mut Answer<'_>) -
     let fields: Vec<&str> = asked.by.iter().map(String::as_str).collect();
     let map = space.map::<Value, Value>(path);
     let is_new = !map.has_index(&fields)?;
-    if !asked.drop {
-        check_count(asked)?;
-        // The check may read the whole map. So it runs only before an index is built, and when nothing is found.
-        if is_new {
-            map.check_fields(&fields).map_err(usage)?;
-        }
-    }
-    let index = map.index(&fields).await?;
     if asked.drop {
-        index.drop().await?;
+        if is_new {
+            answer.note(format!("{} had no index on {}", asked.target, fields.join(",")));
+        } else {
+            map.index(&fields).await?.drop().await?;
+        }
         answer.say(json!([]));
         return Ok(());
     }
+    check_count(asked)?;
+    // The check may read the whole map. So it runs only before an index is built, and when nothing is found.
+    if is_new {
+        map.check_fields(&fields).map_err(usage)?;
+    }
+    let index = map.index(&fields).await?;
     let mut query = index.query();
     for word in &asked.equal {
         query = query.equal(value(word)?);

@@ -22,6 +22,16 @@ fn a_misspelt_field_or_a_surplus_condition_is_refused() {
     home.ask("query board/t --by early --drop");
 }
 
+/// With a misspelt field, `--drop` built that index, deleted it, and said nothing.
+#[test]
+fn dropping_a_missing_index_says_so() {
+    let home = Home::with_space("board");
+    home.ask("query board/t --by owner");
+    home.line("query board/t --by onwer --drop").noted("board/t had no index on onwer");
+    home.line("query board/t --by owner --drop").fine();
+    home.line("query board/t --by owner --drop").noted("had no index on owner");
+}
+
 #[test]
 fn a_range_includes_both_of_its_ends() {
     let home = Home::with_space("board");
