@@ -74,8 +74,11 @@ impl Space {
             for change in changes.iter().filter(|change| change.kind != Kind::ONCE) {
                 let Some(event) = event(change) else { continue };
                 let step = self.work(|batch| {
-                    let is_first = batch.once_in(&records, &format!("react/{name}/{event}"))?;
-                    if is_first { act(change, batch) } else { Ok(()) }
+                    if batch.once_in(&records, &format!("react/{name}/{event}"))? {
+                        act(change, batch)?;
+                        batch.rows().drop_unchanged()?;
+                    }
+                    Ok(())
                 });
                 if !step.is_made() {
                     return step.detach();

@@ -30,6 +30,8 @@ pub struct Transaction<'a, S> {
     staged: &'a mut RowMap<Staged>,
     /// The number of staged rows that were dropped.
     dropped: usize,
+    /// See [`WriteRows::note_unchanged`].
+    has_skipped: bool,
     forces: bool,
     recent: RecentRows,
     /// The number of [fresh](WriteRows::fresh) dots that it has given out.
@@ -50,7 +52,7 @@ impl<'a, S: Store> Transaction<'a, S> {
         staged: &'a mut RowMap<Staged>,
     ) -> Self {
         staged.clear();
-        let (dropped, forces, recent, names, edits, keeps_undo, bypasses_undo, is_revocable) =
+        let (dropped, has_skipped, forces, recent, names, edits, keeps_undo, bypasses_undo, is_revocable) =
             Default::default();
         Self {
             reader,
@@ -58,6 +60,7 @@ impl<'a, S: Store> Transaction<'a, S> {
             time,
             staged,
             dropped,
+            has_skipped,
             forces,
             recent,
             names,
@@ -101,7 +104,7 @@ impl<'a, S: Store> Transaction<'a, S> {
         self.forces = forces;
     }
 
-    /// Drops each put whose row already holds that value and no other. Returns whether it dropped any.
+    /// Drops each put whose row already holds that value and no other. Returns whether any write was dropped or skipped.
     ///
     /// A put into a row with conflicting values stays, because it resolves the conflict.
     pub fn drop_unchanged(&mut self) -> Result<bool, WriteError> {
@@ -119,7 +122,7 @@ impl<'a, S: Store> Transaction<'a, S> {
         }
         unchanged.iter().for_each(|number| self.staged[*number].is_dropped = true);
         self.dropped += unchanged.len();
-        Ok(!unchanged.is_empty())
+        Ok(self.has_skipped || !unchanged.is_empty())
     }
 
     #[inline]
@@ -248,6 +251,10 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
 
     fn is_forced(&self) -> bool {
         self.forces
+    }
+
+    fn note_unchanged(&mut self) {
+        self.has_skipped = true;
     }
 
     fn scan_referring(

@@ -148,6 +148,9 @@ pub trait WriteRows: ReadRows {
         true
     }
 
+    /// Reports a write that was skipped, because its value is already there. Its caller still gets a token.
+    fn note_unchanged(&mut self) {}
+
     /// Visits, in any order, at least those rows of a table in which a live entry has one of `keys` in `field`.
     fn scan_referring(
         &self,

@@ -1,6 +1,7 @@
 //! References and duplicates.
 
-use rejoin::{Result, Value};
+use rejoin::core::row::Kind;
+use rejoin::{Result, Scope, Value};
 use serde_json::json;
 
 use super::Pair;
@@ -167,4 +168,38 @@ async fn records_may_hold_themselves_and_each_other() -> Result<()> {
     people.remove("bo").await?;
     people.remove("ada").await?;
     node.close().await
+}
+
+/// A reaction wrote unchanged values again. That revived a removed survey without its site, and a removed map entry.
+#[tokio::test]
+async fn a_reaction_that_changes_nothing_revives_nothing() -> Result<()> {
+    let pair = Pair::new().await?;
+    let ([sites, their_sites], [surveys, their_surveys]) =
+        (pair.tables("sites"), pair.tables::<Value>("surveys"));
+    let [states, their_states] = [0, 1].map(|device| pair.spaces[device].map::<u8, bool>("states"));
+    surveys.holds("site", &sites).await?;
+    sites.insert("s1", json!({})).await?;
+    surveys.upsert("r1", json!({ "site": "s1" })).await?;
+    states.put(1, true).await?;
+    pair.meet().await?;
+    their_surveys.clear().await?;
+    their_sites.clear().await?;
+    their_states.clear().await?;
+    let runs = pair.spaces[0].counter("runs");
+    let repeat = |_: &rejoin::Changed, batch: &mut rejoin::Batch<'_, '_>| {
+        batch.table(&surveys).patch("r1", json!({ "site": "s1" }));
+        batch.put(&states, 1, true);
+        batch.add(&runs, 1);
+        Ok(())
+    };
+    let mut watch = runs.watch();
+    tokio::select! {
+        ended = pair.spaces[0].react("repeat", Scope::Object(Kind::TABLE, "sites".into()), |_| Some("s1".into()), repeat) => panic!("{ended:?}"),
+        () = async { while watch.next().await.expect("open") == 0 {} } => {}
+    }
+    let unchanged = surveys.patch("r1", json!({ "site": "s1" }));
+    assert!(!unchanged.is_change() && unchanged.token().is_some());
+    pair.meet().await?;
+    assert_eq!((surveys.records()?, states.get(&1)?), (vec![], None));
+    pair.net.close().await
 }

@@ -221,8 +221,7 @@ impl TableView {
         mode: Mode,
     ) -> Result<bool, W::Error> {
         let row = self.row(rows, key)?;
-        let entries = rows.entries(&row)?;
-        let found = self.read(&entries);
+        let found = self.read(&rows.entries(&row)?);
         match &found {
             None if mode == Mode::Patch => return Ok(false),
             None => {}
@@ -231,10 +230,7 @@ impl TableView {
                     drop_unchanged(&mut edits, &record.fields(), mode);
                 }
                 if edits.is_empty() {
-                    // The transaction drops this put, and its caller waits for the write that stored the value.
-                    if let ([only], false) = (&entries[..], rows.is_forced()) {
-                        rows.put(row, only.payload.clone())?;
-                    }
+                    rows.note_unchanged();
                     return Ok(true);
                 }
             }
