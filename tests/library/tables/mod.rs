@@ -3,6 +3,7 @@
 mod merging;
 mod queries;
 mod relations;
+mod undo;
 mod versions;
 
 use std::collections::BTreeMap;

@@ -36,13 +36,7 @@ pub(in crate::crdt) fn take_back<W: WriteRows>(
                     restored.push(&did.key);
                 }
             }
-            (None, Some(after), Some(live))
-                if live
-                    .stamps()
-                    .all(|(path, stamp)| stamp.author == now.author || after.newest(path) >= Some(stamp)) =>
-            {
-                removed.push(&did.key);
-            }
+            (None, Some(after), Some(live)) if is_as_created(&live, &after, now) => removed.push(&did.key),
             _ => {}
         }
         undone.left += 1;
@@ -55,6 +49,16 @@ pub(in crate::crdt) fn take_back<W: WriteRows>(
     undone.rows += done as u64;
     undone.left -= done as u64;
     Ok(())
+}
+
+/// Whether a record shows what it was created with, and no other replica has written it since.
+///
+/// The stamps alone cannot tell: an undo restores the value of another replica under its own stamp.
+fn is_as_created(live: &StampedRecord, created: &StampedRecord, now: Stamp) -> bool {
+    live.fields() == created.fields()
+        && live
+            .stamps()
+            .all(|(path, stamp)| stamp.author == now.author || created.newest(path) >= Some(stamp))
 }
 
 /// Restores each field that still shows what the transaction wrote. `None` if there is no such field.
@@ -75,7 +79,7 @@ fn revert(
             continue;
         }
         // The undo of a later transaction may have restored the value under a stamp of its own.
-        let is_own = value_at(&shown, &path) == wrote
+        let is_own = agree_at(&shown, &new, &path)
             && live
                 .newest(&path)
                 .is_none_or(|last| last.author == now.author || Some(last) == after.newest(&path));
@@ -109,6 +113,17 @@ fn revert(
         live.add(stamp, edit);
     }
     Some(live)
+}
+
+/// Whether two records have the same value at a path, or end in the same value above it.
+fn agree_at(one: &Fields, other: &Fields, path: &[String]) -> bool {
+    let Some((name, below)) = path.split_first() else { return one == other };
+    match (one.get(name), other.get(name)) {
+        (Some(Value::Map(one)), Some(Value::Map(other))) => agree_at(one, other, below),
+        // Another replica has added an entry beside the path.
+        (Some(Value::Map(one)), _) if !below.is_empty() => agree_at(one, &Fields::new(), below),
+        (one, other) => one == other,
+    }
 }
 
 /// The paths of the entries that either of two maps at `path` has.

@@ -1,5 +1,6 @@
 //! Tests of undo and redo: alone, with concurrent writers, and with a store that fails, moves or is cloned.
 
+mod concurrent;
 mod laws;
 mod types;
 

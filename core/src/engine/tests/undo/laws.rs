@@ -15,7 +15,7 @@ use crate::row::FieldEdit;
 use crate::value::Value;
 
 /// The visible content of all views.
-fn shown(engine: &Engine<MemoryStore>) -> String {
+pub(super) fn shown(engine: &Engine<MemoryStore>) -> String {
     let rows = engine.reader();
     let mut keys = Vec::new();
     LwwMapView::at("m")
@@ -55,12 +55,12 @@ fn shown(engine: &Engine<MemoryStore>) -> String {
     )
 }
 
-fn table() -> TableView {
+pub(super) fn table() -> TableView {
     TableView::at("records").unwrap()
 }
 
 /// One write of a record, at any depth.
-fn table_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
+pub(super) fn table_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     let (key, n) = (Value::Int((n % 2).into()), usize::from(n / 2));
     let path =
         ["a", "b", "a/a", "a/b", "a/a/a", "a/a/b", "b/a"][n % 7].split('/').map(String::from).collect();
@@ -77,7 +77,7 @@ fn table_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
 }
 
 /// One write of records that hold each other.
-fn hold_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
+pub(super) fn hold_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     Hold { holder: "records".into(), field: "next".into(), target: "records".into() }.declare(tx)?;
     let [key, next] = [n % 3, n / 3 % 3].map(|key| Value::Int(key.into()));
     let done = match what % 8 {
@@ -90,7 +90,7 @@ fn hold_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
 }
 
 /// One write of letters, marks, blocks or embedded values.
-fn text_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
+pub(super) fn text_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     let mut text = TextView::at("x").unwrap().load(tx)?;
     let (length, value) = (text.len(Unit::Chars), Value::Int(n.into()));
     let at = usize::from(n) % (length + 1);
@@ -107,7 +107,7 @@ fn text_step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
 }
 
 /// One write, chosen from the other types. A write that is impossible in the current state is skipped.
-fn step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
+pub(super) fn step(tx: &mut Tx<'_>, what: u8, n: u8) -> Result<(), WriteError> {
     let (list, log) = (ListView::at("l").unwrap(), LogView::at("log").unwrap());
     let (map, set) = (LwwMapView::at("m").unwrap(), OrSetView::at("s").unwrap());
     let (bounded, small) = (BoundedCounterView::at("b").unwrap(), i64::from(n % 3));
