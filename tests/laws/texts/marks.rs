@@ -168,3 +168,23 @@ pub(super) fn each_letter_keeps_the_last_value_that_was_set_on_it() {
         }
     }
 }
+
+/// The simulator found this: a word that is typed backwards has two runs, and those of its replacement can alternate with them.
+#[test]
+fn a_mark_on_a_replaced_word_shows_the_same_on_both_devices() {
+    let type_backwards = |device: &mut Device, word: &str| {
+        device.restart();
+        word.chars().rev().for_each(|letter| device.replace(2..2, &letter.to_string()));
+    };
+    let [mut ada, mut bo] = Device::with("a ");
+    type_backwards(&mut ada, "cat");
+    bo.merge(&ada);
+    bo.mark(2..5, "link", true);
+    ada.replace(2..5, "");
+    type_backwards(&mut ada, "dog");
+    ada.merge(&bo);
+    bo.merge(&ada);
+    assert_eq!((ada.get(), ada.text.spans()), ("a dog".into(), bo.text.spans()));
+    let marked = ada.text.spans().into_iter().find(|span| !span.marks.is_empty()).unwrap();
+    assert!(["do", "g"].contains(&&*marked.text), "{marked:?}");
+}

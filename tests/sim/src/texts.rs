@@ -17,7 +17,7 @@ fn view() -> TextView {
     TextView::at("views/x").expect("a path")
 }
 
-/// Makes one edit. Returns the word that it typed, or a minus sign and the word that it deleted.
+/// Makes one edit. Returns the word that it typed, deleted (after `-`) or marked (after `*`).
 pub(crate) fn write<W: WriteRows<Error = WriteError>>(
     tx: &mut W,
     draw: &mut Draw,
@@ -32,7 +32,10 @@ pub(crate) fn write<W: WriteRows<Error = WriteError>>(
             text.compact(tx)?;
             Ok(Some(format!("-{}", &shown[word])))
         }
-        (2, Some(word)) => text.mark(tx, Unit::Bytes, word, "link", &true.into(), Grow::None).map(|()| None),
+        (2, Some(word)) => {
+            text.mark(tx, Unit::Bytes, word.clone(), "link", &true.into(), Grow::None)?;
+            Ok(Some(format!("*{}", &shown[word])))
+        }
         (3 | 4, Some(_)) => text.compact(tx).map(|_| None),
         _ => {
             // Most words go to an end, so that machines type at one place.
@@ -61,6 +64,10 @@ pub(crate) fn check(rows: &impl ReadRows<Error = ReadError>, edits: &[&str]) -> 
         if shown.matches(word).count() != wanted {
             return broken("text", format!("{word} must show {wanted} times in {shown}"));
         }
+    }
+    // A deleted word leaves no trace, so a new word can lie partly between the edges of a concurrent mark on it.
+    if edits.iter().filter_map(|edit| edit.strip_prefix('*')).any(|word| !shown.contains(word)) {
+        return Ok(());
     }
     match text.spans().iter().find(|span| !span.text.starts_with('[') || !span.text.ends_with(']')) {
         Some(span) => broken("text", format!("a mark ends inside of a word: {span:?}")),
