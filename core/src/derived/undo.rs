@@ -155,10 +155,17 @@ impl UndoStack {
         edits: &[Option<Did>],
         mono_ms: u64,
     ) {
-        if edits.iter().any(Option::is_some) {
-            // Rows that only create or compact a text are not the user's changes.
-            act.kept = edits.iter().filter(|edit| edit.is_none()).count() as u64;
-            act.rows.extend(edits.iter().flatten().cloned());
+        let untyped = edits.iter().filter(|edit| edit.is_none()).count() as u64;
+        for note in edits.iter().flatten() {
+            if note.is_typing() {
+                // Rows that only create or compact a text are not the user's changes.
+                act.kept = untyped;
+                act.rows.push(note.clone());
+            } else if let Some(was) =
+                act.rows.iter_mut().find(|did| did.key == note.key).and_then(|did| did.before.first_mut())
+            {
+                was.payload = note.before[0].payload.clone();
+            }
         }
         if let Some(reverting) = self.reverting.take() {
             return self.replace_reverted(overlay, reverting, &act);

@@ -36,7 +36,7 @@ pub struct Transaction<'a, S> {
     recent: RecentRows,
     /// The number of [fresh](WriteRows::fresh) dots that it has given out.
     pub(super) names: u64,
-    /// See [`WriteRows::note_edit`] and [`WriteRows::note_letters`].
+    /// See [`WriteRows::note_edit`], [`WriteRows::note_computed`] and [`WriteRows::note_letters`].
     pub(super) edits: Vec<Option<Did>>,
     pub(super) keeps_undo: bool,
     pub(super) bypasses_undo: bool,
@@ -317,8 +317,21 @@ impl<S: Store> WriteRows for Transaction<'_, S> {
         self.bypasses_undo
     }
 
+    fn note_computed(
+        &mut self,
+        row: &RowKey,
+        compute: &dyn Fn(&[Entry]) -> Option<Payload>,
+    ) -> Result<(), WriteError> {
+        if self.keeps_undo
+            && let Some(record) = compute(&self.reader.entries(row)?)
+        {
+            self.edits.push(Some(Did::note(row.clone(), record)));
+        }
+        Ok(())
+    }
+
     fn note_letters(&mut self, key: RowKey, letters: Payload) {
-        self.edits.push(Some(Did::of_letters(key, letters)));
+        self.edits.push(Some(Did::note(key, letters)));
     }
 }
 

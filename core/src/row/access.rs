@@ -185,6 +185,15 @@ pub trait WriteRows: ReadRows {
         false
     }
 
+    /// Tells the undo history what a record showed before the transaction, if schema steps `compute` more than its entries hold.
+    fn note_computed(
+        &mut self,
+        _row: &RowKey,
+        _compute: &dyn Fn(&[Entry]) -> Option<Payload>,
+    ) -> Result<(), Self::Error> {
+        Ok(())
+    }
+
     /// Reports letters of a text to the undo history. The element of `key` is 1 if they were inserted, and 0 if they were deleted.
     fn note_letters(&mut self, _key: RowKey, _letters: Payload) {}
 }

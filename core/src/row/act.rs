@@ -62,8 +62,9 @@ impl Did {
         Self { key: key.clone(), before: Entry::newest_first(live).into_iter().map(was).collect(), wrote }
     }
 
-    /// Letters that an edit of a text inserted or deleted; see [`WriteRows::note_letters`](crate::row::WriteRows::note_letters).
-    pub(crate) fn of_letters(key: RowKey, payload: Payload) -> Self {
+    /// What a view reports beside its rows: [letters](crate::row::WriteRows::note_letters), or a
+    /// [computed record](crate::row::WriteRows::note_computed).
+    pub(crate) fn note(key: RowKey, payload: Payload) -> Self {
         let name = Name { dot: Dot::new(ReplicaId::from_u128(0), 0), time: 0 };
         Self { key, before: alloc::vec![Was { name, payload }], wrote: None }
     }

@@ -85,12 +85,75 @@ async fn a_step_follows_the_old_app_in_reads_queries_and_undo() -> Result<()> {
         (Some(person("Bo", "King")), Some(Old { name: "Bo King".into() }))
     );
 
+    assert_eq!(new.settle().await?, 0, "the undo has stored the computed fields");
+    old.insert("p", Old { name: "Di King".into() }).await?;
     old.insert("q", Old { name: "Plato".into() }).await?;
     assert_eq!(new.unreadable()?.len(), 1, "`up` has no result for one word");
     assert_eq!([new.settle().await?, new.settle().await?], [1, 0]);
     let settled = club.table::<Person>("people").query().equal("last", "King");
     assert_eq!((settled.keys()?, settled.plan()?.index.is_some()), (vec!["p".into()], true));
     refused(old.step(&["name"], &["name"], |name: String| name, |name: String| name), "a new name");
+    node.close().await
+}
+
+/// The patch stored the computed fields too. Its undo removed them with a new stamp, and the new app could not read the record.
+#[tokio::test]
+async fn undoing_another_field_keeps_the_computed_ones() -> Result<()> {
+    let (node, club) = alone().await?;
+    let copy = |name: String| name;
+    let new = club.table::<Json>("people").step(&["name"], &["title"], copy, copy)?;
+    club.table::<Old>("people").insert("p", Old { name: "Ada".into() }).await?;
+    club.keep_undo(9).await?;
+    new.patch("p", json!({ "paid": true })).await?;
+    club.undo().await?;
+    assert_eq!(new.get("p")?, Some(json!({ "name": "Ada", "title": "Ada" })));
+    node.close().await
+}
+
+/// The undo made `name` the newest field, so the step split it again at another place.
+#[tokio::test]
+async fn an_undo_does_not_run_a_step_again() -> Result<()> {
+    let (node, club) = alone().await?;
+    let new = people(&club)?;
+    club.keep_undo(9).await?;
+    new.insert("p", person("Mary Ann", "Lee")).await?;
+    new.patch("p", json!({ "last": "King" })).await?;
+    new.patch("p", json!({ "first": "Oops" })).await?;
+    for last in ["King", "Lee"] {
+        club.undo().await?;
+        assert_eq!(new.get("p")?, Some(person("Mary Ann", last)));
+    }
+    node.close().await
+}
+
+/// The undo skipped `name`, which the old app had written since. But it restored `first` with a newer stamp, which hid that name.
+#[tokio::test]
+async fn an_undo_does_not_hide_a_later_edit_of_an_old_app() -> Result<()> {
+    let pair = Pair::new().await?;
+    let (new, old) = (people(&pair.spaces[0])?, pair.spaces[1].table::<Old>("people"));
+    pair.spaces[0].keep_undo(9).await?;
+    new.insert("p", person("Ada", "Byron")).await?;
+    new.patch("p", json!({ "first": "Oops" })).await?;
+    pair.meet().await?;
+    old.patch("p", json!({ "name": "Bo King" })).await?;
+    pair.meet().await?;
+    pair.spaces[0].undo().await?;
+    assert_eq!(new.get("p")?, Some(person("Bo", "King")));
+    pair.net.close().await
+}
+
+/// The insert gave all fields one stamp. So the new app never saw the new name, and its next write replaced it.
+#[tokio::test]
+async fn an_old_app_without_a_type_may_write_back_all_that_it_has_read() -> Result<()> {
+    let (node, club) = alone().await?;
+    let (old, new) = (club.table::<Json>("people"), people(&club)?);
+    new.insert("p", person("Ada", "Byron")).await?;
+    for (field, value) in [("name", "Bo King"), ("colour", "red")] {
+        let mut record = old.get("p")?.expect("a record");
+        record[field] = value.into();
+        old.insert("p", record).await?;
+        assert_eq!(new.get("p")?, Some(person("Bo", "King")));
+    }
     node.close().await
 }
 

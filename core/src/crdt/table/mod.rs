@@ -62,6 +62,8 @@ enum Mode {
     Upsert,
     /// Writes all given fields if one differs, or creates the record.
     Insert,
+    /// The same, for a writer that may hand back fields that it does not know.
+    Untyped,
 }
 
 impl TableView {
@@ -146,15 +148,20 @@ impl TableView {
         for (name, old) in self.get(rows, key)?.unwrap_or_default() {
             match fields.get_mut(&name) {
                 Some(new) => *new = keep_unnamed(&old, new),
-                None if removed.contains(&name) => edits.push(FieldEdit::of(&name, None)),
+                None if removed.contains(&name) => {
+                    // A step would not see the removal in a whole record.
+                    is_whole &= !self.computes(&name);
+                    edits.push(FieldEdit::of(&name, None));
+                }
                 None => is_whole = false,
             }
         }
         if is_whole {
-            return self.insert(rows, key, fields);
+            edits = alloc::vec![FieldEdit { path: Vec::new(), value: Some(Value::Map(fields)) }];
+        } else {
+            edits.extend(fields.into_iter().map(|(name, value)| FieldEdit::of(&name, Some(value))));
         }
-        edits.extend(fields.into_iter().map(|(name, value)| FieldEdit::of(&name, Some(value))));
-        self.insert_known(rows, key, edits)
+        self.write(rows, key, edits, Mode::Untyped).map(drop)
     }
 
     /// Changes fields of a record. Writes nothing and returns `false` if there is no such record.
@@ -204,12 +211,14 @@ impl TableView {
 
     /// Stores the fields that the steps compute for a record. Returns whether there were any.
     pub fn settle<W: WriteRows>(&self, rows: &mut W, row: RowKey) -> Result<bool, W::Error> {
-        let entries = rows.entries(&row)?;
-        let Some(record) = self.read(&entries).and_then(|record| record.added_to(&entries)) else {
-            return Ok(false);
-        };
+        let Some(record) = self.computed(&rows.entries(&row)?) else { return Ok(false) };
         holds::put(rows, row, record)??;
         Ok(true)
+    }
+
+    /// Like [`Self::read`]. `None` if the steps compute nothing new.
+    fn computed(&self, entries: &[Entry]) -> Option<StampedRecord> {
+        self.read(entries)?.added_to(entries)
     }
 
     /// Returns whether the record exists afterwards.
@@ -236,12 +245,21 @@ impl TableView {
             }
         }
         StampedRecord::check_writes(edits.len()).map_err(DataError::from)?;
+        if !self.steps.is_empty() {
+            rows.note_computed(&row, &|entries| self.computed(entries)?.encode().ok())?;
+        }
         let mut record = found.unwrap_or_default();
         for step in self.steps.iter().rev() {
             step.downgrade(&record, &mut edits)?;
         }
         let stamp = record.stamp_for(edits.iter(), Stamp::new(rows.time(), &rows.author()));
+        // A step always stamps fields separately, so no step has written a record that has only its whole stamp.
+        let before = (mode == Mode::Untyped && record.stamps().any(|(path, _)| !path.is_empty()))
+            .then(|| record.clone());
         edits.into_iter().for_each(|edit| record.add(stamp, edit));
+        if let Some(before) = before {
+            steps::keep_order(&before, &mut record, stamp);
+        }
         holds::put(rows, row, record)??;
         Ok(true)
     }
@@ -252,7 +270,7 @@ fn drop_unchanged(edits: &mut Vec<FieldEdit>, fields: &Fields, mode: Mode) {
         Some(Value::Map(whole)) if edit.path.is_empty() => whole != fields,
         value => value_at(fields, &edit.path) != value.as_ref(),
     };
-    if mode != Mode::Insert || !edits.iter().any(is_change) {
+    if matches!(mode, Mode::Patch | Mode::Upsert) || !edits.iter().any(is_change) {
         edits.retain(is_change);
     }
 }

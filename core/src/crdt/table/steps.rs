@@ -13,6 +13,9 @@ use super::refusal;
 use crate::row::{DataError, FieldEdit, Fields, Stamp, StampedRecord};
 use crate::value::Value;
 
+/// The most fields whose order an insert or an undo keeps. More stamps could bring a record to its limit.
+pub(super) const ORDERED_FIELDS: usize = 256;
+
 type Convert = Arc<dyn Fn(Fields) -> Result<Fields, String> + Send + Sync>;
 
 /// Converts between old top-level fields and the new fields that replace them.
@@ -91,6 +94,26 @@ impl FieldStep {
             old.map_err(|cause| refusal(format!("{self:?} cannot compute the old fields: {cause}")))?,
         );
         Ok(())
+    }
+}
+
+/// Gives the fields that an insert has written under one `stamp` their earlier order, with the changed ones last.
+///
+/// An old app without a type hands back the new fields as it has read them. They must stay older than the old field that it has changed.
+pub(super) fn keep_order(before: &StampedRecord, record: &mut StampedRecord, stamp: Stamp) {
+    let (old, new) = (before.fields(), record.fields());
+    if old.len().max(new.len()).max(before.stamps().count()) > ORDERED_FIELDS {
+        return;
+    }
+    let is_changed = |name: &&String| old.get(*name) != new.get(*name);
+    let separate = before.stamps().filter_map(|(path, _)| path.first());
+    for name in separate.chain(old.keys().chain(new.keys()).filter(is_changed)) {
+        let edit = FieldEdit::of(name, new.get(name).cloned());
+        if record.newest(&edit.path) == Some(stamp) {
+            let age = before.last_change(name).filter(|_| !is_changed(&name));
+            let older = before.stamps().filter(|(_, other)| age.is_none_or(|age| *other < age));
+            record.add(stamp.later(older.count() as u64), edit);
+        }
     }
 }
 

@@ -4,10 +4,19 @@ use alloc::string::String;
 use alloc::vec::Vec;
 
 use super::holds;
-use crate::clock::Timestamp;
+use super::steps::ORDERED_FIELDS;
 use crate::row::record::{is_below, value_at};
 use crate::row::{Did, FieldEdit, Fields, Stamp, StampedRecord, Undone, WriteRows};
 use crate::value::Value;
+
+/// A field that gets its old value back.
+struct Restored {
+    edit: FieldEdit,
+    /// The stamp of that value.
+    age: Option<Stamp>,
+    /// The stamp of the value that it replaces.
+    undone: Stamp,
+}
 
 /// Undoes the changes of records, and counts them in `undone`.
 ///
@@ -69,13 +78,21 @@ fn revert(
     now: Stamp,
 ) -> Option<StampedRecord> {
     let [old, new, shown] = [before, after, &live].map(StampedRecord::fields);
-    let (mut edits, mut has_retracted) = (Vec::<(Option<Stamp>, FieldEdit)>::new(), false);
+    let (mut edits, mut has_changed) = (Vec::<Restored>::new(), false);
     let is_written =
         |path: &[String]| after.stamp_at(path).is_some_and(|stamp| before.stamp_at(path) != Some(stamp));
     let mut paths = paths_below(&[], [Some(&old), Some(&new)]);
+    // The removal of a field has a place in the order of the stamps too.
+    let is_absent =
+        |path: &&[String]| matches!(path, [name] if !old.contains_key(name) && !new.contains_key(name));
+    paths.extend(before.stamps().map(|(path, _)| path).filter(is_absent).map(<[_]>::to_vec));
+    let keeps_order = paths.len() <= ORDERED_FIELDS;
     while let Some(path) = paths.pop() {
         let (was, wrote) = (value_at(&old, &path), value_at(&new, &path));
-        if was == wrote {
+        let is_patched = !is_written(&[]) && !is_written(&path);
+        // An equal value whose stamp has changed needs its old place in the order of the stamps.
+        let has_its_stamp = is_patched && after.newest(&path).is_some();
+        if was == wrote && (has_its_stamp || !keeps_order) {
             continue;
         }
         // The undo of a later transaction may have restored the value under a stamp of its own.
@@ -83,7 +100,6 @@ fn revert(
             && live
                 .newest(&path)
                 .is_none_or(|last| last.author == now.author || Some(last) == after.newest(&path));
-        let is_patched = !is_written(&[]) && !is_written(&path);
         let maps = [was, wrote].map(|value| value.and_then(Value::as_map));
         let goes_by_entry = match maps {
             [Some(_), Some(_)] => true,
@@ -95,24 +111,35 @@ fn revert(
         if is_patched && goes_by_entry && !below.is_empty() {
             paths.append(&mut below);
         } else if is_own {
-            let (age, edit) = (before.last_change(&path[0]), FieldEdit { value: was.cloned(), path });
+            has_changed |= was != wrote;
+            // A field that was written together with one that stays must not overtake the others.
+            let stays = |age: &Stamp| after.stamps().any(|(path, stamp)| stamp == *age && !path.is_empty());
+            let age = before.last_change(&path[0]).filter(|age| !stays(age));
+            let edit = FieldEdit { value: was.cloned(), path };
             // The patch has made a map of this field. A write of the old value would replace what others add to that map concurrently.
-            if is_patched && live.retract_for(&edit, now.author) {
-                has_retracted = true;
-            } else {
-                edits.insert(edits.partition_point(|(other, _)| *other <= age), (age, edit));
+            if !is_patched || !live.retract_for(&edit, now.author) {
+                let undone = live.newest(&edit.path).or_else(|| after.newest(&[])).unwrap_or(now);
+                edits.insert(edits.partition_point(|other| other.age <= age), Restored { edit, age, undone });
             }
         }
     }
-    let Some(&(mut last, _)) = edits.first() else { return has_retracted.then_some(live) };
-    let mut stamp = live.stamp_for(edits.iter().map(|(_, edit)| edit), now);
-    for (age, edit) in edits {
-        // The fields keep the order of their old stamps, because schema steps read it.
-        stamp.time = Timestamp(stamp.time.0.saturating_add(u64::from(age != last)));
-        last = age;
-        live.add(stamp, edit);
+    has_changed.then(|| with_restored(live, edits, now))
+}
+
+/// Adds restored fields, oldest first. Schema steps read the order of the stamps, so the fields keep theirs.
+///
+/// The new stamps follow the undone ones closely, and stay before the later writes of other replicas.
+fn with_restored(mut live: StampedRecord, edits: Vec<Restored>, now: Stamp) -> StampedRecord {
+    let newest = edits.iter().map(|field| field.undone).max().unwrap_or(now);
+    let (mut ticks, mut last) = (0, None);
+    for Restored { edit, age, undone } in edits {
+        ticks += u64::from(last.replace(age) != Some(age));
+        let would_overtake =
+            live.stamps().any(|(_, other)| other.author != now.author && (undone..newest).contains(&other));
+        let undone = if would_overtake { undone } else { newest };
+        live.add(Stamp { author: now.author, ..undone }.later(ticks), edit);
     }
-    Some(live)
+    live
 }
 
 /// Whether two records have the same value at a path, or end in the same value above it.

@@ -36,6 +36,11 @@ impl Stamp {
         let [a, b, c, d, ..] = *author.as_bytes();
         Self { epoch: 0, time, author: [a, b, c, d] }
     }
+
+    /// The same stamp, some ticks of the hybrid clock's counter later.
+    pub(crate) const fn later(self, ticks: u64) -> Self {
+        Self { time: Timestamp(self.time.0.saturating_add(ticks)), ..self }
+    }
 }
 
 /// A change of one field.

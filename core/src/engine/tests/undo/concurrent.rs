@@ -7,8 +7,8 @@ use rejoin_testkit::properties;
 use super::laws::{hold_step, shown, step, table, table_step, text_step};
 use super::*;
 use crate::crdt::text::Unit;
-use crate::crdt::{BoundedCounterView, ListView, TextView};
-use crate::row::FieldEdit;
+use crate::crdt::{BoundedCounterView, FieldStep, ListView, TableView, TextView};
+use crate::row::{FieldEdit, Fields};
 use crate::value::Value;
 
 /// Each turn has a choice of device and action, and two numbers for each of up to two writes.
@@ -30,7 +30,9 @@ fn play(
         match action {
             0..5 => {
                 let mut writes = core::iter::once(first).chain((action == 4).then_some(second));
-                match device.write(NOW, |tx| writes.try_for_each(|(what, n)| write(tx, who, what, n))) {
+                match device.write(Now { wall_ms: NOW.wall_ms + session, ..NOW }, |tx| {
+                    writes.try_for_each(|(what, n)| write(tx, who, what, n))
+                }) {
                     Ok(_) | Err(WriteError::Data(_)) => device.end_undo_step(),
                     Err(error) => panic!("{error}"),
                 }
@@ -39,11 +41,24 @@ fn play(
             8 => drop(redo(device)),
             _ => devices = meet_without(devices, who, session),
         }
+        devices = saved(devices);
         if !devices.iter().all(&is_sound) {
             return false;
         }
     }
     true
+}
+
+fn saved(devices: [Device; 3]) -> [Device; 3] {
+    devices.map(|mut device| {
+        while let Some(output) = device.poll_output() {
+            if let Output::Persist(commit) = output {
+                let result = device.store_mut().apply(&commit);
+                device.handle(NOW, Input::Persisted { commit: commit.id, result });
+            }
+        }
+        device
+    })
 }
 
 fn meet_without(mut devices: [Device; 3], absent: usize, session: u64) -> [Device; 3] {
@@ -91,6 +106,40 @@ fn letter_step(tx: &mut Tx<'_>, letter: char, what: u8, n: u8) -> Result<(), Wri
         (12, Some(item)) => list.remove(tx, item.id),
         _ => list.push(tx, value).map(drop),
     }
+}
+
+/// The table of an app that has renamed the field `old` to `new`.
+fn renamed() -> TableView {
+    let to = |name: &'static str| {
+        move |fields: Fields| Ok(fields.into_values().map(|value| (name.into(), value)).collect())
+    };
+    table().with_step(FieldStep::new(&["old"], &["new"], to("new"), to("old")).unwrap())
+}
+
+/// One write of the old app on the first device, or of the new app on the others.
+fn version_step(tx: &mut Tx<'_>, who: usize, what: u8, n: u8) -> Result<(), WriteError> {
+    let (view, name) = if who == 0 { (table(), "old") } else { (renamed(), "new") };
+    let (key, value) = (Value::Int(0), Value::Int(tx.time().0.cast_signed()));
+    match what % 8 {
+        // One app removes records, and the other replaces them; see the limits of steps in docs/types/table.md.
+        0 if who == 0 => view.remove(tx, &key),
+        1 if who > 0 => view.insert(tx, &key, [(name.into(), value)].into()),
+        2 => view.upsert(tx, &key, alloc::vec![FieldEdit::of(name, None)]),
+        3 => view.upsert(tx, &key, alloc::vec![FieldEdit::of("other", Some(value))]),
+        // An app without a type reads the record, changes a field, and writes all fields back.
+        4 | 5 => {
+            let (mut fields, name) =
+                (view.get(tx, &key)?.unwrap_or_default(), [name, "other"][usize::from(what % 2)]);
+            _ = if n < 200 { fields.insert(name.into(), value) } else { fields.remove(name) };
+            view.insert_named(tx, &key, fields, &[name.into()])
+        }
+        _ => view.upsert(tx, &key, alloc::vec![FieldEdit::of(name, Some(value))]),
+    }
+}
+
+fn versions_agree(device: &Device) -> bool {
+    let record = renamed().get(&device.reader(), &Value::Int(0)).unwrap();
+    record.is_none_or(|record| record.get("old") == record.get("new"))
 }
 
 fn has_all_targets(device: &Device) -> bool {
@@ -141,6 +190,10 @@ properties! {
             }
         };
         play(script, write, |device, _| _ = undo(device), |device| stock.value(&device.reader()).unwrap() >= 0)
+    }
+
+    fn old_and_new_apps_show_the_same_value(script: Script) -> bool {
+        play(script, version_step, |device, _| _ = undo(device), versions_agree)
     }
 
     fn no_reference_loses_its_target(script: Script) -> bool {
