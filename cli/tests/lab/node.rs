@@ -4,6 +4,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -185,9 +186,15 @@ pub(crate) fn agree(nodes: &[&Node], space: &str, patience: Duration) {
     }
 }
 
+/// A port that stays free until its node starts, and while that node is down.
+///
+/// It lies below 32,768. The system gives the higher ones to other tests that ask for any port.
 pub(crate) fn free_port() -> u16 {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
-    listener.local_addr().expect("bound").port()
+    static TRIED: AtomicU32 = AtomicU32::new(0);
+    let next = |_| {
+        20_000 + ((std::process::id() % 100 * 100 + TRIED.fetch_add(1, Ordering::Relaxed)) % 10_000) as u16
+    };
+    (0..1000).map(next).find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).expect("a free port")
 }
 
 /// A random number that differs in each run, for the timing of kills.
