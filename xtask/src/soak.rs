@@ -26,17 +26,27 @@ const FILE: &str = "soak-report.md";
 
 /// Runs in full what `cargo test` and CI only sample.
 pub(crate) fn all_cases(top: &Path) -> Result<(), String> {
-    Line::parse(&format!("REJOIN_FULL=1 REJOIN_SEED={} cargo test --no-fail-fast", fresh())).run(top)?;
+    let tests = format!("REJOIN_FULL=1 REJOIN_SEED={} cargo test --no-fail-fast", fresh());
     let runs = ["run --schedules 100000", "members --schedules 500", "twice --seeds 200"];
-    runs.iter().try_for_each(|words| Line::parse(&format!("{SIMULATOR} {words}")).run(top))
+    let lines = [tests].into_iter().chain(runs.map(|words| format!("{SIMULATOR} {words}")));
+    all_failures(lines.map(|line| Line::parse(&line).run(top)))
 }
 
-/// Runs turns until the time is up, and writes the report after each.
+fn all_failures(results: impl IntoIterator<Item = Result<(), String>>) -> Result<(), String> {
+    let failures: Vec<String> = results.into_iter().filter_map(Result::err).collect();
+    if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
+}
+
+/// Runs all sampled cases, and then random ones for some hours.
 pub(crate) fn run(top: &Path, hours: f64) -> Result<(), String> {
     let time = Duration::try_from_secs_f64(hours * 3600.0).map_err(|_| format!("{hours} is no time"))?;
     let targets = fuzz::targets(top)?;
     fuzz::build(top)?;
-    all_cases(top)?;
+    all_failures([all_cases(top), turns(top, &targets, time)])
+}
+
+/// Runs turns until the time is up, and writes the report after each.
+fn turns(top: &Path, targets: &[String], time: Duration) -> Result<(), String> {
     let begin = Instant::now();
     let mut board = Board::new(commit(top)?, word(top, "date -u +%Y-%m-%d")?);
     for turn in 0_usize.. {
@@ -176,6 +186,16 @@ mod tests {
         assert_eq!(sums(text, marks), Some([120, 24_000, 7]));
         assert_eq!(sums("50 images of 659 events in 1s: 0 wrong", [" images of "]), Some([50]));
         assert_eq!(sums("running 0 tests", [" images of "]), None);
+    }
+
+    /// One failed test ended the soak before the simulator had started.
+    #[test]
+    fn a_failure_hides_no_later_one() {
+        assert_eq!(
+            all_failures([Err("tests".into()), Ok(()), Err("members".into())]),
+            Err("tests\nmembers".into())
+        );
+        assert_eq!(all_failures([Ok(())]), Ok(()));
     }
 
     #[test]
