@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 use crate::changes::winner;
 use crate::{Result, Space};
 
-/// Maximum rows and bytes per transaction.
+/// Maximum rows and bytes that wait to be written.
 const ROWS: usize = 2000;
 const BYTES: usize = 512 * 1024;
 
@@ -79,11 +79,19 @@ impl Copier {
 
     fn flush(&mut self) -> Result<()> {
         self.bytes = 0;
-        let (target, page) = (self.target.clone(), std::mem::take(&mut self.page));
-        let commit = target.batch(|batch| {
-            Ok(page.into_iter().try_for_each(|(key, entry)| self.copy(batch.rows(), key, entry))?)
-        });
-        Handle::current().block_on(commit.into_future())
+        let (target, mut page) = (self.target.clone(), std::mem::take(&mut self.page).into_iter());
+        while page.len() > 0 {
+            let commit = target.batch(|batch| {
+                while !batch.rows().is_half_full()
+                    && let Some((key, entry)) = page.next()
+                {
+                    self.copy(batch.rows(), key, entry)?;
+                }
+                Ok(())
+            });
+            Handle::current().block_on(commit.into_future())?;
+        }
+        Ok(())
     }
 
     fn copy(

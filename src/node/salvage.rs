@@ -34,9 +34,8 @@ use crate::place::fact;
 use crate::tasks::blocking;
 use crate::{Error, Result, Space};
 
-/// Maximum rows and bytes per transaction, well below the limits of a transaction.
+/// Maximum rows per transaction.
 const ROWS: usize = 1000;
-const BYTES: usize = 256 * 1024;
 
 /// Options for salvaging a quarantined file.
 #[derive(Clone, Copy, Debug, Default)]
@@ -194,7 +193,7 @@ impl<'a> Before<'a> {
 /// Identifies a file by the hash of its content.
 fn contents(file: &Path) -> std::io::Result<String> {
     let (mut file, mut hasher) = (std::fs::File::open(file)?, blake3::Hasher::new());
-    let mut part = vec![0; BYTES];
+    let mut part = vec![0; 256 * 1024];
     loop {
         match file.read(&mut part)? {
             0 => return Ok(hasher.finalize().to_hex().to_string()),
@@ -297,19 +296,14 @@ async fn write(
     knowledge: &Knowledge,
     counts: &mut Salvaged,
 ) -> Result<()> {
-    let mut rows = rows.into_iter().peekable();
-    while rows.peek().is_some() {
-        let (mut part, mut bytes) = (Vec::new(), 0);
-        while part.len() < ROWS
-            && bytes < BYTES
-            && let Some((row, entry)) = rows.next()
-        {
-            bytes += row.as_bytes().len() + entry.payload.len();
-            part.push((row, entry));
-        }
+    let mut rows = rows.into_iter();
+    while rows.len() > 0 {
+        let mut part = rows.by_ref().take(ROWS);
         let mut done = *counts;
         let (_, written) = space.replica().write_to_keep(|tx| -> Result<(), WriteError> {
-            for (row, entry) in part {
+            while !tx.is_half_full()
+                && let Some((row, entry)) = part.next()
+            {
                 let live = tx.entries(&row)?;
                 let concurrent = live.iter().filter(|live| !knowledge.has_replaced(&live.dot));
                 let reset = PnCounterView::united(&row, &Vec::from_iter(concurrent.cloned()), &entry.payload);

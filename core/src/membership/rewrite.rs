@@ -8,7 +8,6 @@ use crate::boundary::Now;
 use crate::fork::carried::Carried;
 use crate::gather::gather;
 use crate::id::{DeviceKey, Dot};
-use crate::limits::{DELTA_BYTES, DELTA_PUTS};
 use crate::membership::repeat::{Repeat, Row};
 use crate::replica::{Space, WriteError};
 use crate::row::{DataError, Entry, Named, Payload, RowKey, WriteRows as _};
@@ -174,12 +173,7 @@ impl<S: Store> Space<S> {
         while changes.peek().is_some() {
             let written =
                 self.transact::<_, WriteError>(Now { mono_ms: 0, wall_ms: self.wall_ms }, |transaction| {
-                    let (mut rows, mut bytes) = (0, 0);
-                    while let Some((key, payload)) =
-                        changes.next_if(|_| bytes < DELTA_BYTES / 4 && rows < DELTA_PUTS / 4)
-                    {
-                        rows += 1;
-                        bytes += key.as_bytes().len() + payload.as_ref().map_or(0, |payload| payload.len());
+                    while let Some((key, payload)) = changes.next_if(|_| !transaction.is_half_full()) {
                         match payload {
                             Some(payload) => transaction.put(key, payload)?,
                             None => transaction.remove(key)?,

@@ -7,7 +7,7 @@ use core::ops::ControlFlow;
 use crate::clock::Timestamp;
 use crate::codec;
 use crate::id::{Dot, ReplicaId};
-use crate::limits::KILLED_BYTES;
+use crate::limits::{DELTA_BYTES, DELTA_PUTS, KILLED_BYTES};
 use crate::replica::errors::WriteError;
 use crate::replica::pending::Staged;
 use crate::replica::reader::Reader;
@@ -28,6 +28,8 @@ pub struct Transaction<'a, S> {
     dot: Dot,
     time: Timestamp,
     staged: &'a mut RowMap<Staged>,
+    /// The size of the staged keys and payloads.
+    staged_bytes: usize,
     /// The number of staged rows that were dropped.
     dropped: usize,
     /// See [`WriteRows::note_unchanged`].
@@ -59,6 +61,7 @@ impl<'a, S: Store> Transaction<'a, S> {
             dot,
             time,
             staged,
+            staged_bytes: 0,
             dropped,
             has_skipped,
             forces,
@@ -99,6 +102,13 @@ impl<'a, S: Store> Transaction<'a, S> {
         Ok(is_found)
     }
 
+    /// Whether a bulk write should go on in a new transaction.
+    ///
+    /// The size of its input cannot tell: a small edit writes the whole record, and all records that it holds.
+    pub const fn is_half_full(&self) -> bool {
+        self.staged_bytes >= DELTA_BYTES / 2 || self.staged.len() >= DELTA_PUTS / 2
+    }
+
     /// Sets whether [`Self::drop_unchanged`] keeps the puts that follow.
     pub const fn force(&mut self, forces: bool) {
         self.forces = forces;
@@ -129,13 +139,16 @@ impl<'a, S: Store> Transaction<'a, S> {
     fn stage(&mut self, key: RowKey, payload: Option<Payload>) {
         self.recent.push(&key);
         let is_forced = self.forces && payload.is_some();
+        self.staged_bytes += payload.as_deref().map_or(0, <[u8]>::len);
         match self.staged.find(&key) {
             Ok(number) => {
                 let before = &mut self.staged[number];
+                self.staged_bytes -= before.payload.as_deref().map_or(0, <[u8]>::len);
                 self.dropped -= usize::from(before.is_dropped);
                 *before = Staged { payload, is_forced: is_forced || before.is_forced, is_dropped: false };
             }
             Err(missing) => {
+                self.staged_bytes += key.as_bytes().len();
                 self.staged.insert(missing, || (key, Staged { payload, is_forced, is_dropped: false }));
             }
         }

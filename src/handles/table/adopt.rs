@@ -13,7 +13,7 @@ use super::Table;
 use crate::kinds::adoption;
 use crate::{Map, Result, Snapshot, Space};
 
-/// The bounds of one transaction. They leave room for stamps, and for the records that these hold.
+/// Maximum rows and bytes that wait to be written.
 const PAGE_ROWS: usize = 1024;
 const PAGE_BYTES: usize = 128 * 1024;
 
@@ -121,10 +121,18 @@ pub(super) async fn in_pages<I>(
             }
             ControlFlow::Continue(())
         })?;
-        let written = space.work(|batch| {
-            page.into_iter().try_fold(0, |count, item| Ok(count + usize::from(write(batch.rows(), item)?)))
-        });
-        count += written.await?;
+        let mut page = page.into_iter();
+        while page.len() > 0 {
+            let written = space.work(|batch| {
+                while !batch.rows().is_half_full()
+                    && let Some(item) = page.next()
+                {
+                    count += usize::from(write(batch.rows(), item)?);
+                }
+                Ok(())
+            });
+            written.await?;
+        }
     }
     Ok(count)
 }

@@ -27,7 +27,7 @@ use read::Reading;
 use row::Row;
 use write::Writer;
 
-/// Rows and bytes of one transaction: well below what a transaction may hold.
+/// The most input rows and bytes for one transaction: well below what it may hold.
 const ROWS: usize = 2000;
 const BYTES: usize = 512 * 1024;
 /// How many transactions may wait for the disk. The store saves all waiting ones in one commit.
@@ -192,15 +192,18 @@ async fn write(
             if !pass.takes(path, *kind) {
                 continue;
             }
-            let count = if is_repeat { 0 } else { rows.len() as u64 };
-            let commit = writer.write(rows);
-            answer.wrote();
-            // A transaction can be saved after an earlier one was lost. That would leave a gap in an ordered kind.
-            let may_wait = if commit.is_made() && !ORDERED.contains(kind) { UNSAVED } else { 0 };
-            unsaved.push_back((commit, count));
-            save(&mut unsaved, may_wait, counts).await?;
-            (counts.written, counts.transactions, size) =
-                (counts.written + count, counts.transactions + 1, size + bytes as u64);
+            let mut rows = rows.into_iter();
+            while let before @ 1.. = rows.len() {
+                let commit = writer.write(&mut rows);
+                let count = if is_repeat { 0 } else { (before - rows.len()) as u64 };
+                answer.wrote();
+                // A transaction can be saved after an earlier one was lost. That would leave a gap in an ordered kind.
+                let may_wait = if commit.is_made() && !ORDERED.contains(kind) { UNSAVED } else { 0 };
+                unsaved.push_back((commit, count));
+                save(&mut unsaved, may_wait, counts).await?;
+                (counts.written, counts.transactions) = (counts.written + count, counts.transactions + 1);
+            }
+            size += bytes as u64;
             if counts.written < counts.rows {
                 answer.progress(Progress {
                     unit: Unit::Rows,

@@ -1,6 +1,7 @@
 //! Writes the checked rows of one object. Rows that already have the value are skipped, and nothing is deleted.
 
 use std::collections::BTreeMap;
+use std::vec::IntoIter;
 
 use rejoin::core::crdt::{
     BoundedCounterView, FencedView, FlagView, GCounterView, Hold, ListEnd, ListView, LogView, LwwMapView,
@@ -60,14 +61,16 @@ impl<'a> Writer<'a> {
         })
     }
 
-    /// Writes rows as one transaction, which returns how many of them changed.
-    pub(super) fn write(&mut self, rows: Vec<Row>) -> Commit<usize> {
-        if let [Row::Document(json, texts)] = &rows[..] {
+    /// Takes the rows that fit into one transaction, which returns how many of them changed.
+    pub(super) fn write(&mut self, rows: &mut IntoIter<Row>) -> Commit<usize> {
+        if let [Row::Document(json, texts)] = rows.as_slice() {
             let changed = document::import(&self.space.document(self.path), json, texts.as_ref());
+            rows.next();
             return self.space.batch(|_| changed.map(usize::from));
         }
-        if let [Row::Text(json)] = &rows[..] {
+        if let [Row::Text(json)] = rows.as_slice() {
             let whole: Whole = serde_json::from_slice(json).expect("it was parsed before");
+            rows.next();
             let commit = self.space.text(self.path).set_spans(&whole.into_spans());
             let changed = usize::from(commit.is_change());
             return self.space.batch(|_| commit.detach().map(|()| changed));
@@ -79,12 +82,22 @@ impl<'a> Writer<'a> {
                 tx.track_rows();
                 return self.push_missing(tx, rows);
             }
-            rows.into_iter().map(|row| self.row(tx, row).map(usize::from)).sum()
+            let mut changed = 0;
+            while !tx.is_half_full()
+                && let Some(row) = rows.next()
+            {
+                changed += usize::from(self.row(tx, row)?);
+            }
+            Ok(changed)
         })
     }
 
     /// Returns the number of pushed items.
-    fn push_missing(&mut self, tx: &mut impl WriteRows<Error = WriteError>, rows: Vec<Row>) -> Result<usize> {
+    fn push_missing(
+        &mut self,
+        tx: &mut impl WriteRows<Error = WriteError>,
+        rows: &mut IntoIter<Row>,
+    ) -> Result<usize> {
         let list = ListView::at(self.path)?;
         list.find_end(tx, &mut self.end)?;
         let before = self.end.items();

@@ -159,3 +159,24 @@ fn a_space_with_holds_and_an_adopted_map_imports_again() {
     assert_eq!(home.ask("table missing copy/a zone copy/zones"), json!(["a0", "a2"]));
     serving.stop();
 }
+
+/// The import sized its transactions by the file. But each line writes a whole record, and the records that it holds.
+#[test]
+fn a_small_file_may_change_or_hold_large_records() {
+    let home = Home::with_space("board");
+    let import = |table: &str, column: &str, cell: &dyn Fn(u8) -> String| {
+        let lines: String = (0..12).map(|key| format!("{key},{}\n", cell(key))).collect();
+        let said = home
+            .piped(&format!("--json import board/{table} - --kind table"), format!("key,{column}\n{lines}"))
+            .json();
+        assert_eq!([&said["rows"], &said["changed"]], [12, 12]);
+    };
+    import("sites", "notes", &|_| "x".repeat(100_000));
+    import("sites", "town", &|_| "Ulm".into());
+    home.ask("table holds board/visits site board/sites");
+    import("visits", "site", &|key| key.to_string());
+    assert_eq!(
+        home.line("table query board/sites --where town=Ulm --where notes^=x --count").fine().trim(),
+        "12"
+    );
+}
