@@ -256,3 +256,41 @@ async fn a_step_that_crashes_its_app_is_compensated_and_a_crashing_compensation_
     }
     Ok(())
 }
+
+/// An old runner used up all attempts without a call. It then rolled the saga back, because "no worker reported an outcome".
+#[tokio::test(start_paused = true)]
+async fn a_saga_that_a_runner_cannot_read_waits_for_an_update() -> rejoin::Result<()> {
+    let (_node, office) = alone().await?;
+    let trips = office.sagas::<[u8; 2]>("trips");
+    trips.start("trip", [1, 2]).await?;
+    tokio::select! {
+        ended = runner(&office, &Seats::default(), None).run(1) => panic!("{ended:?}"),
+        () = until("a stuck saga", || matches!(state(&office), SagaState::Stuck(_))) => {}
+    }
+    let stuck = format!("{:?}", state(&office));
+    assert!(stuck.contains("cannot read the input") && stuck.contains("expected a string"), "{stuck}");
+
+    tokio::spawn(trips.runner().step("seat", |_| async { Ok(()) }, |_| async { Ok(()) }).run(1));
+    trips.resume("trip").await?;
+    until("the saga to complete", || state(&office) == SagaState::Done).await;
+    Ok(())
+}
+
+/// Both were reported as crashes of the runner, and the permanent error was retried.
+#[tokio::test(start_paused = true)]
+async fn an_output_or_an_error_that_is_too_large_is_named() -> rejoin::Result<()> {
+    let page = "<html>".repeat(100_000);
+    for (outcome, why) in
+        [(Err(Trouble::for_good(&page)), "seat: <html>"), (Ok(page), "seat: its output cannot be stored")]
+    {
+        let (_node, office) = alone().await?;
+        let trips = office.sagas::<String>("trips");
+        let book = move |_| std::future::ready(outcome.clone());
+        tokio::spawn(trips.runner().tries(1).step("seat", book, |_| async { Ok(()) }).run(1));
+        trips.start("trip", "Ada".into()).await?;
+        until("the rollback", || matches!(state(&office), SagaState::Undone(_))).await;
+        let undone = format!("{:?}", state(&office));
+        assert!(undone.contains(why), "{undone}");
+    }
+    Ok(())
+}

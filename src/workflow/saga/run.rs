@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use rejoin_core::Value;
 use rejoin_core::crdt::JobId;
-use rejoin_core::value::{decode_element, from_value, to_value};
+use rejoin_core::value::{decode_element, from_ref, from_value, to_value};
 use rejoin_net::replica::News;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -23,6 +23,8 @@ use crate::{Claimed, Error, Result};
 /// Default number of attempts. After them, a failing step starts the rollback, and a failing compensation makes the
 /// saga stuck.
 const TRIES: u32 = 8;
+/// The most characters kept of an error. It may quote a whole response, and must fit into the record.
+const ERROR_CHARS: usize = 4096;
 
 /// The error of a step or a compensation. Any standard error converts to a [temporary](Trouble::for_now) one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,12 +36,12 @@ pub struct Trouble {
 impl Trouble {
     /// Creates a temporary error. The step is retried a limited number of times.
     pub fn for_now(why: impl Display) -> Self {
-        Self { why: why.to_string(), is_for_good: false }
+        Self { why: why.to_string().chars().take(ERROR_CHARS).collect(), is_for_good: false }
     }
 
     /// Creates a permanent error for a step that had no effect. The step is neither retried nor compensated.
     pub fn for_good(why: impl Display) -> Self {
-        Self { why: why.to_string(), is_for_good: true }
+        Self { is_for_good: true, ..Self::for_now(why) }
     }
 }
 
@@ -204,7 +206,13 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Runner<T> {
             let call = self.call(id, &record, &step.name, is_undo).map_err(|error| error.to_string())?;
             let outcome = if is_undo { (step.undo)(call).await } else { (step.act)(call).await };
             let begun = record.steps.get(&step.name).map_or(Stage::Open, |mark| mark.stage);
-            let ended = self.end(id, &step.name, is_undo.then_some(begun), outcome).await;
+            let end = |outcome| self.end(id, &step.name, is_undo.then_some(begun), outcome);
+            let ended = match end(outcome).await {
+                Err(Error::Data(cause)) => {
+                    end(Err(Trouble::for_now(format!("its output cannot be stored: {cause}")))).await
+                }
+                ended => ended,
+            };
             let waits = ended.map_err(|error| error.to_string())?;
             if let Some(why) = waits {
                 return Err(why);
@@ -231,6 +239,13 @@ impl<T: Serialize + DeserializeOwned + Send + Sync + 'static> Runner<T> {
     fn next(&self, record: &mut Record) -> Next {
         let (name, tries) = (|index: usize| &self.steps[index].name, self.tries);
         let died = || format!("begun {tries} times, and no worker reported an outcome");
+        if record.goes_on()
+            && let Err(cause) = from_ref::<T>(&record.input)
+        {
+            record.stuck = Some(format!(
+                "a runner cannot read the input ({cause}): update the runners, then resume the saga"
+            ));
+        }
         if record.state() == SagaState::Running {
             let is_done =
                 |index: &usize| record.steps.get(name(*index)).is_some_and(|mark| mark.stage == Stage::Done);
