@@ -12,7 +12,7 @@ use rejoin_core::crdt::{OnceKey, OnceView};
 use rejoin_core::row::{Entry, Kind, Object, ReadRows, RowKey, StampedRecord, WriteRows};
 use rejoin_core::{ReplicaId, Value, codec};
 
-use crate::changes::{key_of, value_of};
+use crate::changes::{key_of, record_of, value_of};
 use crate::{Result, Space};
 
 /// A write that is not visible, because its author's history forked or because another attempt with the same
@@ -50,6 +50,16 @@ impl Lost {
             entry: entry.clone(),
             record,
         }
+    }
+
+    /// Whether a merged record shows all fields that this write has set. Its entry also has the record's older fields.
+    fn is_part_of(&self, merged: &Value) -> bool {
+        let record = StampedRecord::decode(&self.entry.payload).unwrap_or_default();
+        record.stamps().filter(|(_, stamp)| stamp.time >= self.time).all(|(path, _)| {
+            let [own, shown] = [&self.value, merged]
+                .map(|all| path.iter().try_fold(all, |map, name| map.as_map()?.get(name)));
+            own == shown
+        })
     }
 
     /// The key and the record, if the write belongs to this table.
@@ -97,7 +107,9 @@ impl Space {
             let Some(winner) = tried().max_by_key(|entry| entry.rank()) else { return };
             let shown = Lost::of(row, winner, None).value;
             let acts = tried().map(|entry| Lost::of(row, entry, tries.get(&name(entry)).cloned()));
-            lost.extend(acts.filter(|act| act.value != shown));
+            let is_merged =
+                |act: &Lost| record_of(row, entries).is_some_and(|merged| act.is_part_of(&merged));
+            lost.extend(acts.filter(|act| act.value != shown && !is_merged(act)));
         })?;
         Ok(lost)
     }

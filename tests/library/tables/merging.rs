@@ -233,3 +233,23 @@ async fn adopting_a_removed_members_edits_keeps_the_fields_of_others() -> Result
     assert_eq!(cy.query().equal("done", true).equal("due", 1).keys()?, keys);
     net.close().await
 }
+
+/// Two equal attempts were listed as different, because one device had also changed another field.
+#[tokio::test]
+async fn an_attempt_is_lost_only_if_its_own_fields_are() -> Result<()> {
+    let pair = Pair::new().await?;
+    let tables = pair.tables::<Task>("tasks");
+    tables[0].insert("t", task("Ship")).await?;
+    pair.meet().await?;
+    for (key, days, lost) in [("equal", [1, 1], 0), ("different", [2, 3], 1)] {
+        tables[0].patch("t", json!({ "title": key })).await?;
+        for ((space, table), due) in pair.spaces.iter().zip(&tables).zip(days) {
+            space
+                .batch(|batch| Ok(batch.once(key)? && batch.table(table).patch("t", json!({ "due": due }))))
+                .await?;
+        }
+        pair.meet().await?;
+        assert_eq!(pair.spaces[0].lost_tries()?.len(), lost, "{key}");
+    }
+    pair.net.close().await
+}
