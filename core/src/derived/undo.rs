@@ -35,7 +35,7 @@ use crate::codec;
 use crate::gather::gather;
 use crate::id::{Dot, ReplicaId, cut, domain, hash};
 use crate::limits::{DELTA_BYTES, DELTA_PUTS, UNDO_BYTES};
-use crate::row::{Act, DELTA_FIELDS, Did, Kind, Name, RowKey, Wrote};
+use crate::row::{Act, DELTA_FIELDS, Did, Kind, Name, RowKey, StampedRecord, Wrote};
 use crate::state::Overlay;
 use crate::state::meta::meta_key;
 use crate::store::format::damaged;
@@ -155,16 +155,19 @@ impl UndoStack {
         edits: &[Option<Did>],
         mono_ms: u64,
     ) {
-        let untyped = edits.iter().filter(|edit| edit.is_none()).count() as u64;
+        let other_edits = edits.iter().filter(|edit| edit.is_none()).count() as u64;
         for note in edits.iter().flatten() {
             if note.is_typing() {
                 // Rows that only create or compact a text are not the user's changes.
-                act.kept = untyped;
+                act.kept = other_edits;
                 act.rows.push(note.clone());
             } else if let Some(was) =
                 act.rows.iter_mut().find(|did| did.key == note.key).and_then(|did| did.before.first_mut())
+                && let Some(record) =
+                    StampedRecord::of_payloads([&was.payload[..], &note.before[0].payload].into_iter())
+                && let Ok(with_computed) = record.encode()
             {
-                was.payload = note.before[0].payload.clone();
+                was.payload = with_computed;
             }
         }
         if let Some(reverting) = self.reverting.take() {

@@ -59,6 +59,7 @@ pub use element::{decode_element, encode_element};
 pub use form::Millis;
 pub(crate) use order::ORDER;
 pub use order::{SortField, Span, encode_order, field, is_cut, order_length};
+pub(crate) use renamed::is_named_twice;
 pub use unknown::{keep_unknown, keep_unnamed};
 
 /// One piece of application data.

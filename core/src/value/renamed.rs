@@ -35,6 +35,11 @@ pub(super) fn without_place(mut error: ValueError) -> ValueError {
     error
 }
 
+/// Whether serde refuses a value because it has this field under two names.
+pub(crate) fn is_named_twice<T: DeserializeOwned>(value: &Value, name: &str) -> bool {
+    matches!(read_exactly::<T>(value), Err(ValueError::Custom(words)) if words.starts_with(&format!("{DUPLICATE}{name}`")))
+}
+
 /// The value without its outdated fields, if those alone caused `error`.
 pub(super) fn resolve<T: DeserializeOwned>(value: &Value, error: &ValueError) -> Option<Value> {
     let mut attempts = ATTEMPTS;

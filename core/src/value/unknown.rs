@@ -28,10 +28,12 @@ pub fn keep_unknown<T: Serialize + DeserializeOwned>(old: &Value, new: Value) ->
     }
     let rewritten = |value: &Value| read_exactly::<T>(value).and_then(|data| to_stored(&data));
     match rewritten(old) {
-        // A field that the type reads under another name than it writes (serde's `alias`) must not be there twice.
-        Ok(known) => {
-            keep_most(&|keep| carry(old, &known, &new, keep), &|value| read_exactly::<T>(value).is_ok())
-        }
+        // A field under a former name (serde's `alias`) only looks unknown. It would be there twice, or undo a removal.
+        Ok(known) => keep_most(&|keep| carry(old, &known, &new, keep), &|value| {
+            *value == new
+                || rewritten(value)
+                    .is_ok_and(|read| rewritten(&new).ok().is_none_or(|meant| !has_more(&read, &meant)))
+        }),
         Err(error) => match (renamed::resolve::<T>(old, &error), rewritten(&new)) {
             (Some(old), _) => keep_unknown::<T>(&old, new),
             (None, Ok(meant)) => keep_most(&|keep| graft(old, &new, keep), &|value| {
@@ -72,6 +74,12 @@ fn is_alike(one: &Value, other: &Value) -> bool {
         (Value::List(one), Value::List(other)) => one.len() == other.len(),
         _ => one == other,
     }
+}
+
+/// Whether `one` has a field that `other` lacks, also in nested maps.
+fn has_more(one: &Value, other: &Value) -> bool {
+    let (Value::Map(one), Value::Map(other)) = (one, other) else { return false };
+    one.iter().any(|(name, one)| other.get(name).is_none_or(|other| has_more(one, other)))
 }
 
 /// Whether `new` lacks or changes anything in `old`. This cheap check skips writes that only add or change nothing.

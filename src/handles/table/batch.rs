@@ -45,12 +45,16 @@ impl<T: Serialize + DeserializeOwned, K: DeserializeOwned> TableBatch<'_, '_, '_
                 return view.insert_named(tx, key, known, &[]);
             }
             let new = fields_of(keep_unknown::<T>(&Value::Map(old.clone()), Value::Map(known.clone())))?;
+            let dropped: Vec<String> = old.into_keys().filter(|name| !new.contains_key(name)).collect();
             if new.len() == known.len() {
+                // A type with `#[serde(flatten)]` has no list of fields, and hands back those of newer apps.
+                if fields::undeclared::<T>("?").is_none() {
+                    return view.insert_carried(tx, key, new, &dropped);
+                }
                 return view.insert(tx, key, new);
             }
             // Fields that `T` does not know keep their stamps: this write says nothing about them.
-            let dropped = old.keys().filter(|name| !new.contains_key(*name));
-            let edits = known.keys().chain(dropped).map(|name| FieldEdit::of(name, new.get(name).cloned()));
+            let edits = known.keys().chain(&dropped).map(|name| FieldEdit::of(name, new.get(name).cloned()));
             view.insert_known(tx, key, edits.collect())
         });
     }
@@ -74,7 +78,8 @@ impl<T: Serialize + DeserializeOwned, K: DeserializeOwned> TableBatch<'_, '_, '_
             let new = fields_of(keep_unknown::<T>(&old, Value::Map(after.clone())))?;
             let names = after.keys().chain(before.keys().filter(|name| !after.contains_key(*name)));
             let changed = names.filter(|name| before.get(*name) != after.get(*name));
-            view.patch(tx, key, changed.map(|name| FieldEdit::of(name, new.get(name).cloned())).collect())
+            let edits = changed.map(|name| FieldEdit::of(name, new.get(name).cloned()));
+            view.patch(tx, key, FieldEdit::without_aliases::<T>(&old, edits.collect()))
         })
     }
 
@@ -138,7 +143,7 @@ fn is_untyped<T: Serialize + DeserializeOwned>() -> bool {
 }
 
 /// Writes untyped edits. Refuses names that `T` lacks, and values after which no device of this version could read the record.
-fn checked<T: DeserializeOwned, R>(
+fn checked<T: Serialize + DeserializeOwned, R>(
     view: &TableView,
     tx: &mut Rows<'_>,
     key: &Value,
@@ -157,10 +162,11 @@ fn checked<T: DeserializeOwned, R>(
             )));
         }
     }
-    let outcome = write(tx, edits)?;
+    let old = old.map(Value::Map);
+    let outcome = write(tx, FieldEdit::without_aliases::<T>(old.as_ref().unwrap_or(&Value::Null), edits))?;
     let cause = view.get(tx, key)?.and_then(|new| from_ref::<T>(&Value::Map(new)).err());
     // A record that was unreadable may need several patches.
-    match cause.filter(|_| old.is_none_or(|old| from_ref::<T>(&Value::Map(old)).is_ok())) {
+    match cause.filter(|_| old.is_none_or(|old| from_ref::<T>(&old).is_ok())) {
         Some(cause) => {
             Err(refusal(format!("nothing was written, because the record would not fit its type: {cause}")))
         }

@@ -67,6 +67,61 @@ async fn an_untyped_insert_keeps_other_fields_and_only_replace_drops_them() -> R
     pair.net.close().await
 }
 
+/// The former name stayed in the record, and won. So these edits succeeded and never showed.
+#[tokio::test]
+async fn an_edit_of_a_field_that_is_stored_under_an_alias_shows() -> Result<()> {
+    #[derive(Default, Serialize, Deserialize)]
+    #[serde(default)]
+    struct Card {
+        #[serde(alias = "name")]
+        title: String,
+        #[serde(alias = "above")]
+        parent: Option<Box<Card>>,
+    }
+    let (node, board) = alone().await?;
+    let (old, new) = (board.table::<Json>("cards"), board.table::<Card>("cards"));
+    let above = json!({ "name": "Plan", "size": 3 });
+    for key in ["update", "patch", "unset", "nested"] {
+        old.insert(key, json!({ "name": "Ship", "above": above, "colour": "red" })).await?;
+    }
+    new.update("update", |card| card.title = "Sail".into()).await?;
+    new.patch("patch", json!({ "title": "Sail" })).await?;
+    for key in ["update", "patch"] {
+        assert_eq!(new.get(key)?.expect("a card").title, "Sail");
+        assert_eq!(old.get(key)?, Some(json!({ "title": "Sail", "above": above, "colour": "red" })));
+    }
+    new.unset("unset", &["parent"]).await?;
+    assert_eq!(old.get("unset")?, Some(json!({ "name": "Ship", "colour": "red" })));
+    new.patch_at("nested", &["parent"], json!({ "title": "Goal" })).await?;
+    let parent = json!({ "title": "Goal", "size": 3 });
+    assert_eq!(old.get("nested")?, Some(json!({ "name": "Ship", "parent": parent, "colour": "red" })));
+
+    old.patch("patch", json!({ "name": "Row" })).await?;
+    assert_eq!(new.get("patch")?.expect("a card").title, "Row");
+    new.update("patch", |card| card.title = "Sail".into()).await?;
+    assert_eq!(new.get("patch")?.expect("a card").title, "Sail");
+    node.close().await
+}
+
+/// The former name was kept as an unknown field, so the cleared value returned.
+#[tokio::test]
+async fn an_optional_field_under_an_alias_can_be_cleared() -> Result<()> {
+    #[derive(Serialize, Deserialize)]
+    struct Card {
+        #[serde(alias = "deadline", skip_serializing_if = "Option::is_none")]
+        due: Option<u8>,
+    }
+    let (node, board) = alone().await?;
+    let (old, cleared) = (json!({ "deadline": 7, "colour": "red" }), Some(json!({ "colour": "red" })));
+    board.map("map").put(1, old.clone()).await?;
+    board.map("map").put(1, Card { due: None }).await?;
+    assert_eq!(board.map::<i32, Json>("map").get(&1)?, cleared);
+    board.table("table").insert("c", old).await?;
+    board.table("table").insert("c", Card { due: None }).await?;
+    assert_eq!(board.table("table").get("c")?, cleared);
+    node.close().await
+}
+
 #[tokio::test]
 async fn a_step_follows_the_old_app_in_reads_queries_and_undo() -> Result<()> {
     let (node, club) = alone().await?;
@@ -157,6 +212,46 @@ async fn an_old_app_without_a_type_may_write_back_all_that_it_has_read() -> Resu
     node.close().await
 }
 
+/// The same fault, with a type that collects the fields that it does not know.
+#[tokio::test]
+async fn an_old_app_with_flattened_fields_may_write_them_back() -> Result<()> {
+    #[derive(Serialize, Deserialize)]
+    struct Open {
+        name: String,
+        #[serde(flatten)]
+        rest: Json,
+    }
+    let (node, club) = alone().await?;
+    let (old, new) = (club.table::<Open>("people"), people(&club)?);
+    new.insert("p", person("Ada", "Byron")).await?;
+    old.insert("p", Open { name: "Bo King".into(), ..old.get("p")?.expect("a record") }).await?;
+    assert_eq!(new.get("p")?, Some(person("Bo", "King")));
+
+    for rest in [json!({ "tags": { "red": true } }), json!({ "tags": {} })] {
+        old.insert("p", Open { name: "Cy".into(), rest: rest.clone() }).await?;
+        assert_eq!(old.get("p")?.expect("a record").rest, rest, "what the type leaves out is dropped");
+    }
+    node.close().await
+}
+
+/// The tick stored the computed name with the time of `first`. So new apps never saw the earlier edit of `last`.
+#[tokio::test]
+async fn an_edit_of_another_field_does_not_hide_an_offline_edit_of_an_old_app() -> Result<()> {
+    let pair = Pair::new().await?;
+    let [ada, bo] = pair.tables::<Json>("people");
+    let same = |names: (String, String)| names;
+    let new = ada.clone().step(&["first", "last"], &["name"], same, same)?;
+    ada.insert("p", json!({ "first": "Ada", "last": "Byron" })).await?;
+    pair.meet().await?;
+    bo.patch("p", json!({ "last": "King" })).await?;
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    ada.patch("p", json!({ "first": "Augusta" })).await?;
+    new.patch("p", json!({ "paid": true })).await?;
+    pair.meet().await?;
+    assert_eq!(new.get("p")?.expect("a record")["name"], json!(["Augusta", "King"]));
+    pair.net.close().await
+}
+
 #[tokio::test]
 async fn a_table_adopts_a_map_and_later_only_what_old_apps_wrote_since() -> Result<()> {
     let (node, board) = alone().await?;
@@ -206,6 +301,29 @@ async fn a_table_adopts_more_than_a_transaction_holds_and_a_merge_keeps_both() -
     copy.merge_from(&board, Run::Write).await?;
     assert!(copy.map("tasks").entries()? == map.entries()?, "old apps still find the map");
     assert!(copy.table("tasks").records()? == tasks.records()?);
+    node.close().await
+}
+
+/// Each call sized its transactions by its small input, and failed with `TooLarge` however often it ran.
+#[tokio::test]
+async fn small_bulk_changes_of_large_records_take_several_transactions() -> Result<()> {
+    let (node, board) = alone().await?;
+    let other = node.create("other").await?;
+    let (map, [sites, visits]) =
+        (board.map("towns"), ["sites", "visits"].map(|path| board.table::<Json>(path)));
+    visits.holds("site", &sites).await?;
+    let keys = || (0..12).map(|number| format!("s{number}"));
+    keys().try_for_each(|key| map.put(key, json!({ "town": "Ulm" })).detach())?;
+    tokio::time::sleep(Duration::from_millis(2)).await;
+    for key in keys() {
+        sites.upsert(&key, json!({ "notes": "x".repeat(100_000) })).await?;
+        other.table::<Json>("sites").upsert(&key, json!({ "open": true })).await?;
+        visits.insert(&key, json!({ "site": key, "day": 1 })).await?;
+    }
+    assert_eq!(sites.adopt(&map).await?.copied, 12);
+    assert_eq!(board.merge_from(&other, Run::Write).await?[0].changed, 12);
+    assert_eq!(sites.query().equal("town", "Ulm").equal("open", true).starting("notes", "x").count()?, 12);
+    assert_eq!(visits.step(&["day"], &["date"], |day: u8| day, |date| date)?.settle().await?, 12);
     node.close().await
 }
 

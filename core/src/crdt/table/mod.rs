@@ -141,13 +141,35 @@ impl TableView {
         &self,
         rows: &mut W,
         key: &Value,
+        fields: Fields,
+        removed: &[String],
+    ) -> Result<(), W::Error> {
+        self.insert_merged(rows, key, fields, removed, |old, new| *new = keep_unnamed(old, new))
+    }
+
+    /// Like [`Self::insert_named`], for a type that carries the fields that it does not know. Nested maps are replaced.
+    pub fn insert_carried<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        key: &Value,
+        fields: Fields,
+        removed: &[String],
+    ) -> Result<(), W::Error> {
+        self.insert_merged(rows, key, fields, removed, |_, _| {})
+    }
+
+    fn insert_merged<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        key: &Value,
         mut fields: Fields,
         removed: &[String],
+        merge: fn(&Value, &mut Value),
     ) -> Result<(), W::Error> {
         let (mut edits, mut is_whole) = (Vec::new(), true);
         for (name, old) in self.get(rows, key)?.unwrap_or_default() {
             match fields.get_mut(&name) {
-                Some(new) => *new = keep_unnamed(&old, new),
+                Some(new) => merge(&old, new),
                 None if removed.contains(&name) => {
                     // A step would not see the removal in a whole record.
                     is_whole &= !self.computes(&name);
@@ -211,14 +233,12 @@ impl TableView {
 
     /// Stores the fields that the steps compute for a record. Returns whether there were any.
     pub fn settle<W: WriteRows>(&self, rows: &mut W, row: RowKey) -> Result<bool, W::Error> {
-        let Some(record) = self.computed(&rows.entries(&row)?) else { return Ok(false) };
+        let entries = rows.entries(&row)?;
+        let Some(record) = self.read(&entries).and_then(|record| record.added_to(&entries)) else {
+            return Ok(false);
+        };
         holds::put(rows, row, record)??;
         Ok(true)
-    }
-
-    /// Like [`Self::read`]. `None` if the steps compute nothing new.
-    fn computed(&self, entries: &[Entry]) -> Option<StampedRecord> {
-        self.read(entries)?.added_to(entries)
     }
 
     /// Returns whether the record exists afterwards.
@@ -245,12 +265,9 @@ impl TableView {
             }
         }
         StampedRecord::check_writes(edits.len()).map_err(DataError::from)?;
-        if !self.steps.is_empty() {
-            rows.note_computed(&row, &|entries| self.computed(entries)?.encode().ok())?;
-        }
         let mut record = found.unwrap_or_default();
-        for step in self.steps.iter().rev() {
-            step.downgrade(&record, &mut edits)?;
+        if !self.steps.is_empty() {
+            record = steps::prepare(&self.steps, rows, &row, &record, &mut edits)?;
         }
         let stamp = record.stamp_for(edits.iter(), Stamp::new(rows.time(), &rows.author()));
         // A step always stamps fields separately, so no step has written a record that has only its whole stamp.

@@ -10,7 +10,7 @@ use alloc::vec::Vec;
 use core::fmt;
 
 use super::refusal;
-use crate::row::{DataError, FieldEdit, Fields, Stamp, StampedRecord};
+use crate::row::{DataError, Entry, FieldEdit, Fields, RowKey, Stamp, StampedRecord, WriteRows};
 use crate::value::Value;
 
 /// The most fields whose order an insert or an undo keeps. More stamps could bring a record to its limit.
@@ -71,12 +71,8 @@ impl FieldStep {
         }
     }
 
-    /// Adds the old fields to edits that change the new ones.
-    pub(super) fn downgrade(
-        &self,
-        record: &StampedRecord,
-        edits: &mut Vec<FieldEdit>,
-    ) -> Result<(), DataError> {
+    /// Adds the old fields to edits that change the new ones. Returns whether they do.
+    fn downgrade(&self, record: &StampedRecord, edits: &mut Vec<FieldEdit>) -> Result<bool, DataError> {
         let is_new = |edit: &FieldEdit| match (edit.path.first(), &edit.value) {
             (Some(name), _) => self.computes(name),
             (None, whole) => {
@@ -84,7 +80,7 @@ impl FieldStep {
             }
         };
         if !edits.iter().any(is_new) {
-            return Ok(());
+            return Ok(false);
         }
         let mut fields = record.fields();
         edits.iter().for_each(|edit| edit.clone().apply(&mut fields));
@@ -93,8 +89,33 @@ impl FieldStep {
         edits.extend(
             old.map_err(|cause| refusal(format!("{self:?} cannot compute the old fields: {cause}")))?,
         );
-        Ok(())
+        Ok(true)
     }
+}
+
+/// Adds the old fields to the edits of a record, and returns the record to apply them to.
+///
+/// It has the computed fields of the edited steps alone. Any other would hide an earlier edit of its old fields that is still on its way.
+pub(super) fn prepare<W: WriteRows>(
+    steps: &[FieldStep],
+    rows: &mut W,
+    row: &RowKey,
+    shown: &StampedRecord,
+    edits: &mut Vec<FieldEdit>,
+) -> Result<StampedRecord, W::Error> {
+    let mut edited = Vec::new();
+    for step in steps.iter().rev() {
+        if step.downgrade(shown, edits)? {
+            edited.push(step);
+        }
+    }
+    let read = |entries: &[Entry]| {
+        let mut record = StampedRecord::of(entries)?;
+        edited.iter().rev().for_each(|step| step.upgrade(&mut record));
+        Some(record)
+    };
+    rows.note_computed(row, &|entries| read(entries)?.added_to(entries)?.encode().ok())?;
+    Ok(read(&rows.entries(row)?).unwrap_or_default())
 }
 
 /// Gives the fields that an insert has written under one `stamp` their earlier order, with the changed ones last.

@@ -131,6 +131,9 @@ fn revert(
 /// The new stamps follow the undone ones closely, and stay before the later writes of other replicas.
 fn with_restored(mut live: StampedRecord, edits: Vec<Restored>, now: Stamp) -> StampedRecord {
     let newest = edits.iter().map(|field| field.undone).max().unwrap_or(now);
+    // An earlier undo has spread its fields over a few ticks. This one must follow them all.
+    let is_beside = |other: &Stamp| other.author == now.author && other.time.millis() == newest.time.millis();
+    let newest = live.stamps().map(|(_, stamp)| stamp).filter(is_beside).fold(newest, Stamp::max);
     let (mut ticks, mut last) = (0, None);
     for Restored { edit, age, undone } in edits {
         ticks += u64::from(last.replace(age) != Some(age));

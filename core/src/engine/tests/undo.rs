@@ -2,6 +2,7 @@
 
 mod concurrent;
 mod laws;
+mod steps;
 mod types;
 
 use super::*;

@@ -4,6 +4,7 @@
 //! *covers* all older writes at its path and below. Uniting two records keeps the writes that nothing covers, so the result does not
 //! depend on the order. This lies below the views because indexes read it too.
 
+mod aliases;
 mod codec;
 
 use alloc::collections::BTreeMap;

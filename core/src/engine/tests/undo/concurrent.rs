@@ -7,16 +7,16 @@ use rejoin_testkit::properties;
 use super::laws::{hold_step, shown, step, table, table_step, text_step};
 use super::*;
 use crate::crdt::text::Unit;
-use crate::crdt::{BoundedCounterView, FieldStep, ListView, TableView, TextView};
-use crate::row::{FieldEdit, Fields};
+use crate::crdt::{BoundedCounterView, ListView, TextView};
+use crate::row::FieldEdit;
 use crate::value::Value;
 
 /// Each turn has a choice of device and action, and two numbers for each of up to two writes.
-type Script = Vec<(u8, (u8, u8), (u8, u8))>;
-type Device = Engine<MemoryStore>;
+pub(super) type Script = Vec<(u8, (u8, u8), (u8, u8))>;
+pub(super) type Device = Engine<MemoryStore>;
 
 /// Plays a script. `undo` stands in for each undo. Returns whether all devices were sound after each turn.
-fn play(
+pub(super) fn play(
     script: Script,
     mut write: impl FnMut(&mut Tx<'_>, usize, u8, u8) -> Result<(), WriteError>,
     undo: impl Fn(&mut Device, usize),
@@ -108,40 +108,6 @@ fn letter_step(tx: &mut Tx<'_>, letter: char, what: u8, n: u8) -> Result<(), Wri
     }
 }
 
-/// The table of an app that has renamed the field `old` to `new`.
-fn renamed() -> TableView {
-    let to = |name: &'static str| {
-        move |fields: Fields| Ok(fields.into_values().map(|value| (name.into(), value)).collect())
-    };
-    table().with_step(FieldStep::new(&["old"], &["new"], to("new"), to("old")).unwrap())
-}
-
-/// One write of the old app on the first device, or of the new app on the others.
-fn version_step(tx: &mut Tx<'_>, who: usize, what: u8, n: u8) -> Result<(), WriteError> {
-    let (view, name) = if who == 0 { (table(), "old") } else { (renamed(), "new") };
-    let (key, value) = (Value::Int(0), Value::Int(tx.time().0.cast_signed()));
-    match what % 8 {
-        // One app removes records, and the other replaces them; see the limits of steps in docs/types/table.md.
-        0 if who == 0 => view.remove(tx, &key),
-        1 if who > 0 => view.insert(tx, &key, [(name.into(), value)].into()),
-        2 => view.upsert(tx, &key, alloc::vec![FieldEdit::of(name, None)]),
-        3 => view.upsert(tx, &key, alloc::vec![FieldEdit::of("other", Some(value))]),
-        // An app without a type reads the record, changes a field, and writes all fields back.
-        4 | 5 => {
-            let (mut fields, name) =
-                (view.get(tx, &key)?.unwrap_or_default(), [name, "other"][usize::from(what % 2)]);
-            _ = if n < 200 { fields.insert(name.into(), value) } else { fields.remove(name) };
-            view.insert_named(tx, &key, fields, &[name.into()])
-        }
-        _ => view.upsert(tx, &key, alloc::vec![FieldEdit::of(name, Some(value))]),
-    }
-}
-
-fn versions_agree(device: &Device) -> bool {
-    let record = renamed().get(&device.reader(), &Value::Int(0)).unwrap();
-    record.is_none_or(|record| record.get("old") == record.get("new"))
-}
-
 fn has_all_targets(device: &Device) -> bool {
     let get = |key: &Value| table().get(&device.reader(), key).unwrap();
     (0..3).filter_map(|key| get(&Value::Int(key))?.remove("next")).all(|next| get(&next).is_some())
@@ -190,10 +156,6 @@ properties! {
             }
         };
         play(script, write, |device, _| _ = undo(device), |device| stock.value(&device.reader()).unwrap() >= 0)
-    }
-
-    fn old_and_new_apps_show_the_same_value(script: Script) -> bool {
-        play(script, version_step, |device, _| _ = undo(device), versions_agree)
     }
 
     fn no_reference_loses_its_target(script: Script) -> bool {
