@@ -180,3 +180,16 @@ fn a_small_file_may_change_or_hold_large_records() {
         "12"
     );
 }
+
+/// With its two targets, each line writes three rows. All lines together exceed the 4,096 rows of a transaction.
+#[test]
+fn held_records_count_towards_the_rows_of_a_transaction() {
+    let home = Home::with_space("board");
+    let sites: String = (0..2800).map(|key| format!("{key},1\n")).collect();
+    home.piped("import board/sites - --kind table", format!("key,size\n{sites}")).fine();
+    home.ask("table holds board/trips from board/sites");
+    home.ask("table holds board/trips to board/sites");
+    let trips: String = (0..1400).map(|key| format!("{key},{key},{}\n", key + 1400)).collect();
+    let said = home.piped("--json import board/trips - --kind table", format!("key,from,to\n{trips}")).json();
+    assert_eq!(said["changed"], 1400);
+}
