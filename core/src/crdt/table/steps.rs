@@ -95,7 +95,7 @@ impl FieldStep {
 
 /// Adds the old fields to the edits of a record, and returns the record to apply them to.
 ///
-/// It has the computed fields of the edited steps alone. Any other would hide an earlier edit of its old fields that is still on its way.
+/// That record has computed fields only for the edited steps. Storing others would hide offline edits of their old fields.
 pub(super) fn prepare<W: WriteRows>(
     steps: &[FieldStep],
     rows: &mut W,
