@@ -76,10 +76,20 @@ fn is_alike(one: &Value, other: &Value) -> bool {
     }
 }
 
-/// Whether `one` has a field that `other` lacks, also in nested maps.
+/// Whether `one` has a field that `other` lacks, also in nested maps. Lists may be in any order, so their fields are only counted.
 fn has_more(one: &Value, other: &Value) -> bool {
-    let (Value::Map(one), Value::Map(other)) = (one, other) else { return false };
+    let (Value::Map(one), Value::Map(other)) = (one, other) else {
+        return count_fields(one) > count_fields(other);
+    };
     one.iter().any(|(name, one)| other.get(name).is_none_or(|other| has_more(one, other)))
+}
+
+fn count_fields(value: &Value) -> usize {
+    match value {
+        Value::Map(fields) => fields.len() + fields.values().map(count_fields).sum::<usize>(),
+        Value::List(items) => items.iter().map(count_fields).sum(),
+        _ => 0,
+    }
 }
 
 /// Whether `new` lacks or changes anything in `old`. This cheap check skips writes that only add or change nothing.
@@ -293,6 +303,19 @@ mod tests {
         let old = r#"{"name": "plan", "colour": "red", "shape": "round", "steps": []}"#;
         let new = edited::<Card>(old, |card| card.title = "plan b".to_string());
         assert_eq!(new, value(r#"{"title": "plan b", "colour": "red", "shape": "round", "steps": []}"#));
+    }
+
+    /// The former name was kept as an unknown field, so the cleared value returned.
+    #[test]
+    fn a_field_of_a_list_item_can_be_cleared_under_its_former_name() {
+        #[derive(Serialize, Deserialize)]
+        struct Item {
+            #[serde(alias = "deadline", skip_serializing_if = "Option::is_none")]
+            due: Option<i64>,
+        }
+        let new =
+            edited::<Vec<Item>>(r#"[{"deadline": 1, "s": 1}, {"deadline": 2}]"#, |items| items[0].due = None);
+        assert_eq!(new, value(r#"[{"s": 1}, {"deadline": 2}]"#));
     }
 
     /// Like a hash set, it writes its items in another order than it read them.
