@@ -38,6 +38,20 @@ fn a_record_has_the_documented_bytes() {
     assert_eq!(hex, wanted.replace(' ', ""));
 }
 
+/// Ranks were ticks of the clock, so the write of the next tick could be older than this insert.
+#[test]
+fn an_insert_that_orders_its_fields_has_ranked_stamps() {
+    let (mut devices, key) = (sample(), Value::from("k"));
+    let record = fields([("a", 2.into()), ("c", true.into())]);
+    devices.write(0, 4, |rows| table("t").insert_named(rows, &key, record, &["d".into()])).unwrap();
+    let bytes = payload(&devices);
+    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+    let wanted = "02 03 00 0000040000000000 01010101 00 00 00 01010101 01 00 00 01010101 03 \
+                  00 00 09 01 0163 02 02 01 0161 0304 01 01 0162 ff 02 01 0164 ff";
+    assert_eq!(hex, wanted.replace(' ', ""));
+    assert_eq!(StampedRecord::decode(&bytes).unwrap().encode().unwrap()[..], bytes);
+}
+
 #[test]
 fn a_record_over_a_limit_is_refused_and_can_still_be_changed() {
     let (mut devices, key) = (sample(), Value::from("k"));

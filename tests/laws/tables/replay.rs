@@ -60,10 +60,14 @@ const A_FAR_CLOCK_STARTS_AN_EPOCH: u8 = 3;
 const A_WRITE_REPLACES_THOSE_BELOW: u8 = 4;
 const A_READ_UNITES_ALL_ENTRIES: u8 = 5;
 const A_PATCH_CREATES_NOTHING: u8 = 6;
+const A_SECOND_WRITE_STAYS_IN_ITS_TICK: u8 = 7;
+
+/// Epoch, time, author and rank.
+type Stamp = (u64, u64, ReplicaId, u32);
 
 /// A write that took effect.
 struct Made {
-    stamp: (u64, u64, ReplicaId),
+    stamp: Stamp,
     edit: FieldEdit,
     /// This write and those that its entry carries.
     behind: BTreeSet<usize>,
@@ -91,14 +95,19 @@ impl<const RULE: u8> Without<RULE> {
         live.flat_map(|id| made[id].behind.clone()).collect()
     }
 
-    fn stamp(write: &Write<Update>, replaced: Option<(u64, u64, ReplicaId)>) -> (u64, u64, ReplicaId) {
+    fn stamp(write: &Write<Update>, replaced: Option<Stamp>) -> Stamp {
         let now = time(write.clock).0;
         match replaced.filter(|_| RULE != A_STAMP_BEATS_WHAT_WAS_SEEN) {
-            None => (0, now, write.replica),
-            Some((epoch, at, _)) if at > now + MINUTE && RULE != A_FAR_CLOCK_STARTS_AN_EPOCH => {
-                (epoch + 1, now, write.replica)
+            None => (0, now, write.replica, 0),
+            Some((epoch, at, by, rank))
+                if (at, by) == (now, write.replica) && RULE != A_SECOND_WRITE_STAYS_IN_ITS_TICK =>
+            {
+                (epoch, at, by, rank + 1)
             }
-            Some((epoch, at, _)) => (epoch, now.max(at + 1), write.replica),
+            Some((epoch, at, ..)) if at > now + MINUTE && RULE != A_FAR_CLOCK_STARTS_AN_EPOCH => {
+                (epoch + 1, now, write.replica, 0)
+            }
+            Some((epoch, at, ..)) => (epoch, now.max(at + 1), write.replica, 0),
         }
     }
 }
@@ -196,4 +205,5 @@ fn the_histories_depend_on_each_rule() {
     is_caught::<A_WRITE_REPLACES_THOSE_BELOW>();
     is_caught::<A_READ_UNITES_ALL_ENTRIES>();
     is_caught::<A_PATCH_CREATES_NOTHING>();
+    is_caught::<A_SECOND_WRITE_STAYS_IN_ITS_TICK>();
 }

@@ -181,6 +181,25 @@ async fn an_undo_does_not_run_a_step_again() -> Result<()> {
     node.close().await
 }
 
+/// The old app saved the record with an unchanged `done`. The step ran again, and a started task became open.
+#[tokio::test]
+async fn an_old_app_that_saves_another_field_keeps_what_it_cannot_express() -> Result<()> {
+    #[derive(Serialize, Deserialize)]
+    struct Task {
+        title: String,
+        done: bool,
+    }
+    let (node, board) = alone().await?;
+    let up = |done: bool| if done { "done" } else { "open" }.to_owned();
+    let new = board.table::<Json>("tasks").step(&["done"], &["status"], up, |status| status == "done")?;
+    new.insert("t", json!({ "title": "Piant", "status": "started" })).await?;
+    for (done, status) in [(false, "started"), (true, "done")] {
+        board.table("tasks").insert("t", Task { title: "Paint".into(), done }).await?;
+        assert_eq!(new.get("t")?, Some(json!({ "title": "Paint", "done": done, "status": status })));
+    }
+    node.close().await
+}
+
 /// The undo skipped `name`, which the old app had written since. But it restored `first` with a newer stamp, which hid that name.
 #[tokio::test]
 async fn an_undo_does_not_hide_a_later_edit_of_an_old_app() -> Result<()> {

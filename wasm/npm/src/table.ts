@@ -20,7 +20,7 @@ export interface Step<T> {
   readonly to: readonly (keyof T & string)[];
   /** Computes the new fields from the old ones that a record has. If it throws, the record shows its stored fields. */
   up(old: { readonly [name: string]: Value }): Partial<T>;
-  /** Computes the old fields from the new ones, for each write of a new one. If it throws, the write fails. */
+  /** Computes the old fields from the new ones, for each write of a new one. If it throws, the write fails. Reads may call it too. */
   down(fields: Partial<T>): { readonly [name: string]: Value | undefined };
 }
 

@@ -66,9 +66,19 @@ impl FieldStep {
             names.iter().filter_map(|name| record.last_change(name)).max()
         };
         let Some(stamp) = last(&self.from).filter(|old| Some(*old) > last(&self.to)) else { return };
-        if let Ok(edits) = convert(&self.up, record.fields(), &self.from, &self.to) {
-            edits.into_iter().for_each(|edit| record.add(stamp, edit));
-        }
+        let mut fields = record.fields();
+        let edits = if self.is_consistent(&fields) {
+            self.to.iter().map(|name| FieldEdit::of(name, fields.remove(name))).collect()
+        } else {
+            convert(&self.up, &fields, &self.from, &self.to).unwrap_or_default()
+        };
+        edits.into_iter().for_each(|edit| record.add(stamp, edit));
+    }
+
+    /// Whether the new fields still give the old ones. They may hold more than those, which `up` would lose.
+    fn is_consistent(&self, fields: &Fields) -> bool {
+        let is_stored = |old: &FieldEdit| fields.get(&old.path[0]) == old.value.as_ref();
+        convert(&self.down, fields, &self.to, &self.from).is_ok_and(|old| old.iter().all(is_stored))
     }
 
     /// Adds the old fields to edits that change the new ones. Returns whether they do.
@@ -84,7 +94,7 @@ impl FieldStep {
         }
         let mut fields = record.fields();
         edits.iter().for_each(|edit| edit.clone().apply(&mut fields));
-        let old = convert(&self.down, fields, &self.to, &self.from);
+        let old = convert(&self.down, &fields, &self.to, &self.from);
         edits.retain(|edit| edit.path.first().is_none_or(|name| !self.from.contains(name)));
         edits.extend(
             old.map_err(|cause| refusal(format!("{self:?} cannot compute the old fields: {cause}")))?,
@@ -103,9 +113,9 @@ pub(super) fn prepare<W: WriteRows>(
     shown: &StampedRecord,
     edits: &mut Vec<FieldEdit>,
 ) -> Result<StampedRecord, W::Error> {
-    let mut edited = Vec::new();
+    let (is_whole, mut edited) = (edits.iter().any(|edit| edit.path.is_empty()), Vec::new());
     for step in steps.iter().rev() {
-        if step.downgrade(shown, edits)? {
+        if step.downgrade(shown, edits)? || is_whole {
             edited.push(step);
         }
     }
@@ -133,7 +143,8 @@ pub(super) fn keep_order(before: &StampedRecord, record: &mut StampedRecord, sta
         if record.newest(&edit.path) == Some(stamp) {
             let age = before.last_change(name).filter(|_| !is_changed(&name));
             let older = before.stamps().filter(|(_, other)| age.is_none_or(|age| *other < age));
-            record.add(stamp.later(older.count() as u64), edit);
+            let rank = older.fold(stamp.rank, |rank, _| rank.saturating_add(1));
+            record.add(Stamp { rank, ..stamp }, edit);
         }
     }
 }
@@ -141,11 +152,12 @@ pub(super) fn keep_order(before: &StampedRecord, record: &mut StampedRecord, sta
 /// The edits that set `targets` from `sources`. Without any source, the targets are removed.
 fn convert(
     with: &Convert,
-    mut fields: Fields,
+    record: &Fields,
     sources: &[String],
     targets: &[String],
 ) -> Result<Vec<FieldEdit>, String> {
-    fields.retain(|name, _| sources.contains(name));
+    let mut fields = Fields::new();
+    fields.extend(sources.iter().filter_map(|name| Some((name.clone(), record.get(name)?.clone()))));
     let mut made = if fields.is_empty() { fields } else { with(fields)? };
     Ok(targets.iter().map(|name| FieldEdit::of(name, made.remove(name))).collect())
 }

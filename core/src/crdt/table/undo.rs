@@ -5,6 +5,7 @@ use alloc::vec::Vec;
 
 use super::holds;
 use super::steps::ORDERED_FIELDS;
+use crate::clock::Timestamp;
 use crate::row::record::{is_below, value_at};
 use crate::row::{Did, FieldEdit, Fields, Stamp, StampedRecord, Undone, WriteRows};
 use crate::value::Value;
@@ -81,11 +82,16 @@ fn revert(
     let (mut edits, mut has_changed) = (Vec::<Restored>::new(), false);
     let is_written =
         |path: &[String]| after.stamp_at(path).is_some_and(|stamp| before.stamp_at(path) != Some(stamp));
+    let untouched =
+        after.stamps().filter(|(path, _)| !path.is_empty() && !is_written(path)).map(|(_, stamp)| stamp);
+    let untouched: Vec<Stamp> = untouched.collect();
+    let mut skipped = untouched.clone();
     let mut paths = paths_below(&[], [Some(&old), Some(&new)]);
     // The removal of a field has a place in the order of the stamps too.
     let is_absent =
         |path: &&[String]| matches!(path, [name] if !old.contains_key(name) && !new.contains_key(name));
-    paths.extend(before.stamps().map(|(path, _)| path).filter(is_absent).map(<[_]>::to_vec));
+    let added = after.stamps().filter(|(path, _)| before.stamp_at(path).is_none());
+    paths.extend(before.stamps().chain(added).map(|(path, _)| path).filter(is_absent).map(<[_]>::to_vec));
     let keeps_order = paths.len() <= ORDERED_FIELDS;
     while let Some(path) = paths.pop() {
         let (was, wrote) = (value_at(&old, &path), value_at(&new, &path));
@@ -113,34 +119,46 @@ fn revert(
         } else if is_own {
             has_changed |= was != wrote;
             // A field that was written together with one that stays must not overtake the others.
-            let stays = |age: &Stamp| after.stamps().any(|(path, stamp)| stamp == *age && !path.is_empty());
-            let age = before.last_change(&path[0]).filter(|age| !stays(age));
+            let age = before.last_change(&path[0]).filter(|age| !untouched.contains(age));
             let edit = FieldEdit { value: was.cloned(), path };
             // The patch has made a map of this field. A write of the old value would replace what others add to that map concurrently.
             if !is_patched || !live.retract_for(&edit, now.author) {
                 let undone = live.newest(&edit.path).or_else(|| after.newest(&[])).unwrap_or(now);
                 edits.insert(edits.partition_point(|other| other.age <= age), Restored { edit, age, undone });
             }
+        } else {
+            skipped.extend(live.newest(&path));
         }
     }
-    has_changed.then(|| with_restored(live, edits, now))
+    has_changed.then(|| with_restored(live, edits, skipped, now))
 }
 
 /// Adds restored fields, oldest first. Schema steps read the order of the stamps, so the fields keep theirs.
 ///
-/// The new stamps follow the undone ones closely, and stay before the later writes of other replicas.
-fn with_restored(mut live: StampedRecord, edits: Vec<Restored>, now: Stamp) -> StampedRecord {
-    let newest = edits.iter().map(|field| field.undone).max().unwrap_or(now);
-    // An earlier undo has spread its fields over a few ticks. This one must follow them all.
-    let is_beside = |other: &Stamp| other.author == now.author && other.time.millis() == newest.time.millis();
-    let newest = live.stamps().map(|(_, stamp)| stamp).filter(is_beside).fold(newest, Stamp::max);
-    let (mut ticks, mut last) = (0, None);
+/// The new stamps are the undone ones with a higher rank. They stay before the later writes of other replicas. An earlier undo may
+/// have restored such a write under an own stamp, so they also stay before the fields that this one has `skipped`.
+fn with_restored(
+    mut live: StampedRecord,
+    edits: Vec<Restored>,
+    mut skipped: Vec<Stamp>,
+    now: Stamp,
+) -> StampedRecord {
+    let (mut rank, mut last) = (0, None);
+    for (_, stamp) in live.stamps() {
+        if stamp.author == now.author {
+            rank = rank.max(stamp.rank);
+        } else {
+            skipped.push(stamp);
+        }
+    }
+    let newest = Stamp { rank, ..edits.iter().map(|field| field.undone).max().unwrap_or(now) };
     for Restored { edit, age, undone } in edits {
-        ticks += u64::from(last.replace(age) != Some(age));
-        let would_overtake =
-            live.stamps().any(|(_, other)| other.author != now.author && (undone..newest).contains(&other));
-        let undone = if would_overtake { undone } else { newest };
-        live.add(Stamp { author: now.author, ..undone }.later(ticks), edit);
+        rank = rank.saturating_add((last.replace(age) != Some(age)).into());
+        let would_overtake = skipped.iter().any(|other| (undone..=newest).contains(other));
+        let Stamp { epoch, time, author, .. } = if would_overtake { undone } else { newest };
+        // The replica may have a new id by now, and the author counts before the rank.
+        let time = Timestamp(time.0.saturating_add((author != now.author).into()));
+        live.add(Stamp { epoch, time, author: now.author, rank }, edit);
     }
     live
 }

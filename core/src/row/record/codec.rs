@@ -14,7 +14,9 @@ use crate::limits::{RECORD_WRITES, VALUE_DEPTH};
 use crate::row::Payload;
 use crate::value::{Value, ValueError, push_value, take_value};
 
-const FORMAT: u8 = 1;
+/// The format of a record whose stamps all have rank 0.
+const PLAIN: u8 = 1;
+const RANKED: u8 = 2;
 /// Stands in place of the value of a removed field. No value has this tag.
 const REMOVED: u8 = 0xff;
 
@@ -44,7 +46,6 @@ impl StampedRecord {
             }
         }
         let mut bytes = Vec::with_capacity(256);
-        bytes.push(FORMAT);
         push_stamps(&mut bytes, &stamps);
         for StampedEdit { stamp, edit: FieldEdit { path, value } } in &self.writes {
             if path.len() > VALUE_DEPTH {
@@ -63,7 +64,7 @@ impl StampedRecord {
 
     /// Reads a payload. It is safe on untrusted bytes.
     pub fn decode(payload: &[u8]) -> Result<Self, ValueError> {
-        let mut rest = payload.strip_prefix(&[FORMAT]).ok_or(CodecError::Malformed)?;
+        let mut rest = payload;
         let (stamps, mut writes) = (take_stamps(&mut rest)?, Vec::<StampedEdit>::new());
         while !rest.is_empty() {
             let stamp = *stamps.get(number::take_length(&mut rest)?).ok_or(CodecError::Malformed)?;
@@ -87,6 +88,8 @@ impl StampedRecord {
 }
 
 fn push_stamps(bytes: &mut Vec<u8>, stamps: &[Stamp]) {
+    let is_ranked = stamps.iter().any(|stamp| stamp.rank > 0);
+    bytes.push(if is_ranked { RANKED } else { PLAIN });
     number::push(bytes, stamps.len() as u64);
     let mut last: Option<&Stamp> = None;
     for stamp in stamps {
@@ -96,11 +99,15 @@ fn push_stamps(bytes: &mut Vec<u8>, stamps: &[Stamp]) {
             None => bytes.extend(stamp.time.0.to_le_bytes()),
         }
         bytes.extend(stamp.author);
+        if is_ranked {
+            number::push(bytes, stamp.rank.into());
+        }
         last = Some(stamp);
     }
 }
 
 fn take_stamps(rest: &mut &[u8]) -> Result<Vec<Stamp>, CodecError> {
+    let [format @ (PLAIN | RANKED)] = take_array(rest)? else { return Err(CodecError::Malformed) };
     let (count, mut stamps) = (number::take_length(rest)?, Vec::<Stamp>::new());
     if count > RECORD_WRITES {
         return Err(CodecError::Malformed);
@@ -112,7 +119,10 @@ fn take_stamps(rest: &mut &[u8]) -> Result<Vec<Stamp>, CodecError> {
             None => (Some(rise), u64::from_le_bytes(take_array(rest)?)),
         };
         let epoch = epoch.ok_or(CodecError::Malformed)?;
-        stamps.push(Stamp { epoch, time: Timestamp(time), author: take_array(rest)? });
+        let author = take_array(rest)?;
+        let rank = if format == RANKED { number::take(rest)? } else { 0 };
+        let rank = rank.try_into().map_err(|_| CodecError::Malformed)?;
+        stamps.push(Stamp { epoch, time: Timestamp(time), author, rank });
     }
     Ok(stamps)
 }

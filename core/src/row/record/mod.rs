@@ -29,18 +29,15 @@ pub struct Stamp {
     pub time: Timestamp,
     /// The first bytes of the writer's replica id.
     pub author: [u8; 4],
+    /// Orders the changes of one transaction, and those of its undo. No other change falls between them.
+    pub rank: u32,
 }
 
 impl Stamp {
     /// The stamp of a change that replaces nothing.
     pub const fn new(time: Timestamp, author: &ReplicaId) -> Self {
         let [a, b, c, d, ..] = *author.as_bytes();
-        Self { epoch: 0, time, author: [a, b, c, d] }
-    }
-
-    /// The same stamp, some ticks of the hybrid clock's counter later.
-    pub(crate) const fn later(self, ticks: u64) -> Self {
-        Self { time: Timestamp(self.time.0.saturating_add(ticks)), ..self }
+        Self { epoch: 0, time, author: [a, b, c, d], rank: 0 }
     }
 }
 
@@ -180,10 +177,15 @@ impl StampedRecord {
 
     /// A stamp for edits that are made `now`. It beats all that they replace, whatever the clocks were.
     pub(crate) fn stamp_for<'a>(&self, edits: impl Iterator<Item = &'a FieldEdit>, now: Stamp) -> Stamp {
-        let Some(Stamp { epoch, time, .. }) = edits.filter_map(|edit| self.newest(&edit.path)).max() else {
+        let Some(Stamp { epoch, time, author, rank }) =
+            edits.filter_map(|edit| self.newest(&edit.path)).max()
+        else {
             return now;
         };
-        if time.0 <= now.time.0.saturating_add(Timestamp::from_millis(CLOCK_AHEAD_MS).0) {
+        if (time, author) == (now.time, now.author) && rank < u32::MAX {
+            // A transaction writes a field again. The next tick belongs to the next transaction.
+            Stamp { epoch, rank: rank + 1, ..now }
+        } else if time.0 <= now.time.0.saturating_add(Timestamp::from_millis(CLOCK_AHEAD_MS).0) {
             Stamp { epoch, time: now.time.max(Timestamp(time.0.saturating_add(1))), ..now }
         } else {
             // Following that clock would let this write beat concurrent writes for years.

@@ -15,6 +15,9 @@ use crate::value::Value;
 pub(super) type Script = Vec<(u8, (u8, u8), (u8, u8))>;
 pub(super) type Device = Engine<MemoryStore>;
 
+/// From this choice on, the clock stands still. So it does for a while after a write from a clock that is ahead.
+pub(super) const SAME_MILLISECOND: u8 = 108;
+
 /// Plays a script. `undo` stands in for each undo. Returns whether all devices were sound after each turn.
 pub(super) fn play(
     script: Script,
@@ -24,15 +27,15 @@ pub(super) fn play(
 ) -> bool {
     let mut devices = [1, 2, 3].map(|device| engine(device, device, 1 << 20, MemoryStore::new()));
     devices.iter_mut().for_each(|device| device.keep_undo(100).unwrap());
+    let mut now = NOW;
     for (session, (choice, first, second)) in (1..).zip(script) {
         let (who, action) = (usize::from(choice % 3), choice / 3 % 12);
+        now.wall_ms += u64::from(choice < SAME_MILLISECOND);
         let device = &mut devices[who];
         match action {
             0..5 => {
                 let mut writes = core::iter::once(first).chain((action == 4).then_some(second));
-                match device.write(Now { wall_ms: NOW.wall_ms + session, ..NOW }, |tx| {
-                    writes.try_for_each(|(what, n)| write(tx, who, what, n))
-                }) {
+                match device.write(now, |tx| writes.try_for_each(|(what, n)| write(tx, who, what, n))) {
                     Ok(_) | Err(WriteError::Data(_)) => device.end_undo_step(),
                     Err(error) => panic!("{error}"),
                 }

@@ -2,7 +2,7 @@
 
 use rejoin_testkit::properties;
 
-use super::concurrent::{Device, Script, play};
+use super::concurrent::{Device, SAME_MILLISECOND, Script, play};
 use super::laws::table;
 use super::*;
 use crate::crdt::{FieldStep, TableView};
@@ -20,10 +20,15 @@ fn renamed() -> TableView {
     table().with_step(rename("old", "new"))
 }
 
+/// A value that no other transaction writes. An undo can take an equal value of another device for its own.
+fn unique(tx: &Tx<'_>, who: usize) -> Value {
+    Value::Int((tx.time().0 * 3 + who as u64).cast_signed())
+}
+
 /// One write of the old app on the first device, or of the new app on the others.
 fn version_step(tx: &mut Tx<'_>, who: usize, what: u8, n: u8) -> Result<(), WriteError> {
     let (view, name) = if who == 0 { (table(), "old") } else { (renamed(), "new") };
-    let (key, value) = (Value::Int(0), Value::Int(tx.time().0.cast_signed()));
+    let (key, value) = (Value::Int(0), unique(tx, who));
     match what % 8 {
         // One app removes records, and the other replaces them; see the limits of steps in docs/types/table.md.
         0 if who == 0 => view.remove(tx, &key),
@@ -56,8 +61,8 @@ fn three_versions() -> [TableView; 3] {
 }
 
 /// One patch by any of the three versions.
-fn patch_step(tx: &mut Tx<'_>, _: usize, what: u8, n: u8) -> Result<(), WriteError> {
-    let number = Value::Int(tx.time().0.cast_signed());
+fn patch_step(tx: &mut Tx<'_>, who: usize, what: u8, n: u8) -> Result<(), WriteError> {
+    let number = unique(tx, who);
     let map = |name: &str| Value::Map([(name.into(), number.clone())].into());
     let part = ["x", "y"][usize::from(n % 2)];
     let (version, path, value) = match what % 8 {
@@ -78,6 +83,74 @@ fn three_versions_agree(device: &Device) -> bool {
     first.retain(|name, _| name == "x" || name == "y");
     let point = (!first.is_empty()).then_some(Value::Map(first));
     [second.get("point"), third.get("at")] == [point.as_ref(); 2] && versions_agree(device)
+}
+
+/// Plays the patches of one device, with a running and with a standing clock. A second device writes those after `their`.
+fn assert_agreement(story: &str) {
+    let patch = |name: &str| match name {
+        "x" => (0, 0),
+        "y" => (0, 1),
+        "point=x" => (3, 0),
+        "point=y" => (3, 1),
+        "at=x" => (4, 0),
+        "at=y" => (4, 1),
+        "new=y" => (5, 1),
+        "other" | "" => (6, 0),
+        _ => panic!("no patch is called {name}"),
+    };
+    for clock in [0, SAME_MILLISECOND] {
+        let turns = story.split(", ").map(|turn| {
+            let (action, who, first, second) = match turn.split(' ').collect::<Vec<_>>()[..] {
+                ["undo"] => (5, 1, "", ""),
+                ["redo"] => (8, 1, "", ""),
+                ["meet"] => (9, 2, "", ""),
+                ["their", field] => (0, 0, field, ""),
+                [first, "and", second] => (4, 1, first, second),
+                _ => (0, 1, turn, ""),
+            };
+            (clock + action * 3 + who, patch(first), patch(second))
+        });
+        assert!(
+            play(turns.collect(), patch_step, |device, _| _ = undo(device), three_versions_agree),
+            "{story}"
+        );
+    }
+}
+
+/// The restored fields took several ticks of the clock. They hid an old app's write in one of those ticks.
+#[test]
+fn an_undo_stays_before_the_next_tick() {
+    assert_agreement("x, at=y, undo, y");
+    assert_agreement("x, point=y, meet, their x, meet, undo");
+}
+
+/// The first undo restored their `x` under an own stamp. The second moved `at` past it.
+#[test]
+fn a_second_undo_stays_before_a_restored_write_of_another_device() {
+    assert_agreement("x, at=y, their x, meet, point=x, undo, undo");
+}
+
+/// The step had removed `x`, which was never set. The undo left that removal behind the other fields.
+#[test]
+fn an_undo_moves_a_removal_with_the_other_fields() {
+    assert_agreement("y, point=y, their x, y, undo, undo, meet");
+}
+
+/// The redo made a stale `at` the newest field.
+#[test]
+fn a_redo_keeps_the_order_of_the_fields() {
+    assert_agreement("other and x, at=y, their point=y, meet, point=y, undo, undo, redo");
+    assert_agreement("point=y, at=x and y, y and other, undo, undo, redo");
+    assert_agreement("x, at=y and x, new=y, other and x, undo, undo, undo, redo");
+}
+
+/// The insert replaced a stale `new`. Its undo restored that value, and the next undo took it for current.
+#[test]
+fn the_undo_of_a_whole_record_restores_what_the_steps_showed() {
+    let [write, they_unset, meet, insert, back] =
+        [(1, 6), (0, 2), (29, 0), (1, 5), (16, 0)].map(|(choice, what)| (choice, (what, 0), (0, 0)));
+    let script = alloc::vec![write, write, they_unset, meet, insert, back, back];
+    assert!(play(script, version_step, |device, _| _ = undo(device), versions_agree));
 }
 
 properties! {
