@@ -122,7 +122,12 @@ async fn a_failed_commit_leaves_no_gap_in_an_imported_list_log_or_queue() {
         .await;
         node.create("board").await.expect("created");
         let failure = said(&node, &["import", "board/items", file, "--kind", kind]).await.1.expect_err(kind);
-        assert!(failure.words.contains("of 8000 rows 2000 are saved"), "{kind}: {failure:?}");
+        // The advice was always to import again, which repeats the saved lines and jobs.
+        let advice = if kind == "list" { "import again" } else { "import only the rows after those" };
+        assert!(
+            failure.words.contains(&format!("of 8000 rows 2000 are saved, {advice}")),
+            "{kind}: {failure:?}"
+        );
         let items = said(&node, &["export", "board/items"]).await.0.remove(0);
         let values = items.as_array().expect("items").iter().map(|item| item.get("value").unwrap_or(item));
         assert!(values.map(Value::as_u64).eq((0..2_000).map(Some)), "{kind}");

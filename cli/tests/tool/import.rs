@@ -217,6 +217,20 @@ fn lines_of_arrays_become_a_list() {
     assert_eq!(home.ask("export board/rows"), json!([[3, 4], [1, 2]]));
 }
 
+/// The missing item got the id of the equal one that had stayed, so the import skipped it.
+#[test]
+fn a_second_import_restores_one_of_two_equal_items_and_keeps_an_edit() {
+    let home = Home::with_space("board");
+    let import = || home.piped("import board/l - --kind list", r#"["egg", "egg", "milk"]"#);
+    import().fine();
+    home.ask("list set board/l 2 cream");
+    home.ask("list rm board/l 0");
+    for changed in ["1 changed", "0 changed"] {
+        import().noted(changed);
+        assert_eq!(home.ask("export board/l"), json!(["egg", "cream", "egg"]));
+    }
+}
+
 #[test]
 fn an_input_of_the_wrong_form_is_named() {
     let home = Home::with_space("board");

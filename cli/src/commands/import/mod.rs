@@ -101,9 +101,10 @@ pub(super) async fn import(
         records::check_references(&space, &holds, &mut reading)
     })?;
     reading.notes.drain(..).for_each(|note| answer.note(note));
+    let advice = if appends(&mut reading)? { "import only the rows after those" } else { "import again" };
     write_all(&space, reading, &holds, &mut counts, answer).await.map_err(|failure| {
         let words =
-            format!("{}; of {} rows {} are saved, import again", failure.words, counts.rows, counts.saved);
+            format!("{}; of {} rows {} are saved, {advice}", failure.words, counts.rows, counts.saved);
         Failure { words, ..failure }
     })?;
     confirm_all(&space, receipt).await?;
@@ -122,6 +123,12 @@ fn check_kinds(space: &Space, objects: &[(String, Kind)]) -> Result<(), Error> {
             if is_pair && KEYED.iter().any(|kind| check(path, *kind).is_ok()) { Ok(()) } else { Err(error) }
         })
     })
+}
+
+/// Whether the input is plain values for a log or a queue. They have no ids, so a second import would repeat them.
+fn appends(reading: &mut Reading<'_>) -> Result<bool, Mistake> {
+    Ok(matches!(reading.objects[..], [(_, Kind::LOG | Kind::QUEUE)])
+        && reading.spool.sorted()?.next()?.is_some_and(|(first, _)| matches!(first.row(), Row::Plain(_))))
 }
 
 /// Counts the distinct rows. A repeated key is a mistake; a repeated element of a set is not.

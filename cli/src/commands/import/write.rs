@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::vec::IntoIter;
 
 use rejoin::core::crdt::{
-    BoundedCounterView, FencedView, FlagView, GCounterView, Hold, ListEnd, ListView, LogView, LwwMapView,
-    LwwRegisterView, MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
+    BoundedCounterView, FencedView, FlagView, GCounterView, Hold, ItemId, ListEnd, ListView, LogView,
+    LwwMapView, LwwRegisterView, MvRegisterView, OnceKey, OrSetView, PnCounterView, QueueView,
 };
 use rejoin::core::engine::WriteError;
 use rejoin::core::row::{DataError, Kind, WriteRows};
@@ -25,12 +25,23 @@ pub(super) struct Writer<'a> {
     path: &'a str,
     kind: Kind,
     force: bool,
-    /// For a list, by the hash of a value: how often the list had it, and how often the input has so far.
-    items: BTreeMap<OnceKey, (u64, u64)>,
+    /// For a list, by the hash of a value.
+    items: BTreeMap<OnceKey, EqualItems>,
     end: ListEnd,
     /// The view of a map, and whether it was empty at the first row. An empty map needs no lookups, because no key repeats.
     map: Option<(LwwMapView, bool)>,
     pub(super) records: RecordWriter,
+}
+
+/// The items of a list that have one value.
+#[derive(Default)]
+struct EqualItems {
+    /// Those that the list had before the import, sorted.
+    had: Vec<ItemId>,
+    /// How many the input has so far.
+    seen: usize,
+    /// How many ids were derived from the value.
+    derived: u64,
 }
 
 fn hash(value: &Value) -> OnceKey {
@@ -45,9 +56,12 @@ impl<'a> Writer<'a> {
         force: bool,
         holds: &[Hold],
     ) -> Result<Self> {
-        let mut items = BTreeMap::<_, (u64, u64)>::new();
+        let mut items = BTreeMap::<_, EqualItems>::new();
         if kind == Kind::LIST {
-            space.list(path).values()?.iter().for_each(|value| items.entry(hash(value)).or_default().0 += 1);
+            for (id, value) in space.list(path).items()? {
+                items.entry(hash(&value)).or_default().had.push(id);
+            }
+            items.values_mut().for_each(|equal| equal.had.sort_unstable());
         }
         Ok(Self {
             space,
@@ -92,7 +106,7 @@ impl<'a> Writer<'a> {
         })
     }
 
-    /// Returns the number of pushed items.
+    /// Returns the number of pushed items. Their ids are derived from their values, so two devices that import one file get one list.
     fn push_missing(
         &mut self,
         tx: &mut impl WriteRows<Error = WriteError>,
@@ -102,21 +116,19 @@ impl<'a> Writer<'a> {
         list.find_end(tx, &mut self.end)?;
         let before = self.end.items();
         for row in rows {
-            if let Some((key, value)) = self.missing_item(row) {
-                list.push_at(tx, &mut self.end, Some(&key), &value)?;
+            let Row::Plain(value) = row else { continue };
+            let key = hash(&value);
+            let EqualItems { had, seen, derived } = self.items.entry(key).or_default();
+            *seen += 1;
+            let mut is_missing = *seen > had.len();
+            while is_missing {
+                *derived += 1;
+                let id = list.push_at(tx, &mut self.end, Some(&key.act(*derived)), &value)?;
+                // An equal item with this id has already been counted. An edited one stands for this row.
+                is_missing = had.binary_search(&id).is_ok();
             }
         }
         Ok(self.end.items() - before)
-    }
-
-    /// Returns an item that the list lacks. Its id is derived from its value, so two devices that import one file get
-    /// one list.
-    fn missing_item(&mut self, row: Row) -> Option<(OnceKey, Value)> {
-        let Row::Plain(value) = row else { return None };
-        let key = hash(&value);
-        let (had, seen) = self.items.entry(key).or_default();
-        *seen += 1;
-        (seen > had).then(|| (key.act(*seen), value))
     }
 
     fn row(&mut self, tx: &mut impl WriteRows<Error = WriteError>, row: Row) -> Result<bool> {
