@@ -21,8 +21,8 @@ use rejoin_core::clock::Timestamp;
 use rejoin_core::crdt::{Item, ItemId, JobId, ListView, Place};
 use rejoin_core::pasts::{Elements, End, Gone, Past, Pasts};
 use rejoin_core::recording::Recording;
-use rejoin_core::row::{Entry, Kind, Object, RowKey, expiry};
-use rejoin_core::value::encode_element;
+use rejoin_core::row::{Entry, Kind, Object, ReadRows, RowKey, expiry};
+use rejoin_core::value::{decode_element, encode_element};
 use rejoin_core::{DeviceKey, Dot, ReplicaId, Value, codec};
 use rejoin_net::PeerId;
 use rejoin_net::replica::{Difference, Standing};
@@ -182,7 +182,10 @@ impl Space {
             _ => "",
         };
         Ok(match kind {
-            Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE | Kind::FENCED => encode_element(key).ok(),
+            Kind::OR_SET | Kind::LWW_MAP | Kind::TABLE | Kind::FENCED => {
+                let row = encode_element(key).ok().and_then(|element| object.row(&element).ok());
+                row.map(|row| self.stored_spelling(&row)).transpose()?.map(|row| row.element().to_vec())
+            }
             Kind::LOG => text.parse::<Place>().ok().map(|place| place.to_bytes().to_vec()),
             Kind::QUEUE => text.parse::<JobId>().ok().map(|job| job.as_bytes().to_vec()),
             Kind::LIST => {
@@ -195,6 +198,20 @@ impl Space {
             }
             _ => None,
         })
+    }
+
+    /// The row that holds the same key in this space, which may spell it another way.
+    pub(crate) fn stored_spelling(&self, key: &RowKey) -> Result<RowKey> {
+        let Some(given) = decode_element(key.element()).ok().filter(|_| key.kind().has_keys()) else {
+            return Ok(key.clone());
+        };
+        for spelling in given.spellings().iter().flat_map(|others| [&given].into_iter().chain(others)) {
+            let row = key.object().row(&encode_element(spelling)?)?;
+            if !self.read(|rows| rows.entries(&row))?.is_empty() {
+                return Ok(row);
+            }
+        }
+        Ok(key.clone())
     }
 
     fn why(&self, past: Past) -> Result<Why> {

@@ -4,8 +4,7 @@ use std::ops::ControlFlow;
 
 use rejoin_core::codec;
 use rejoin_core::crdt::{BoundedCounterView, GCounterView, OnceKey, OnceView, PnCounterView};
-use rejoin_core::row::{DataError, Entry, Kind, Object, Payload, ReadRows, RowKey, WriteRows};
-use rejoin_core::value::{decode_element, encode_element};
+use rejoin_core::row::{DataError, Entry, Kind, Object, Payload, ReadRows, WriteRows};
 use tokio::runtime::Handle;
 
 use super::{Copied, Copier, Run, is_setting};
@@ -106,33 +105,20 @@ impl Copier {
         let mut outcome = Ok(());
         source.rows().scan(object, &[], &mut |key, entries| {
             if takes(entries) {
-                outcome = self.row_here(key).and_then(|key| self.push(key, entries));
+                outcome = self.target.stored_spelling(key).and_then(|key| self.push(key, entries));
             }
             if outcome.is_ok() { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
         outcome
     }
 
-    /// The target's row for a key, which may be spelt another way there.
-    fn row_here(&self, key: &RowKey) -> Result<RowKey> {
-        let spellings = decode_element(key.element())
-            .ok()
-            .filter(|_| key.kind().has_keys())
-            .and_then(|it| it.spellings());
-        for spelling in spellings.iter().flatten() {
-            let row = key.object().row(&encode_element(spelling)?)?;
-            if !self.target.read(|rows| rows.entries(&row))?.is_empty() {
-                return Ok(row);
-            }
-        }
-        Ok(key.clone())
-    }
-
     /// Adds what a counter of the source has gained since the last merge.
+    ///
+    /// It takes no undo step. An undo would keep the record of the merge, and no later merge would add the amount again.
     fn add(&mut self, source: &Space, path: &str, kind: Kind, total: i64) -> Result<()> {
         let key = OnceKey::new(&format!("{} {kind} {path}", source.id()));
         let record = OnceView::at(MERGED)?.record(&key)?;
-        let commit = self.target.batch(|batch| {
+        let commit = self.target.work(|batch| {
             let rows = batch.rows();
             let last = rows.entries(&record)?.into_iter().max_by_key(|entry| entry.rank());
             let (merges, before): (u64, i64) =

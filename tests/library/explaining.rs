@@ -26,6 +26,16 @@ async fn a_difference_lists_the_newest_rows_of_all_authors() -> Result<()> {
     net.close().await
 }
 
+/// `get` found the key, and `explain` knew nothing of it.
+#[tokio::test]
+async fn an_explanation_finds_a_key_in_another_spelling() -> Result<()> {
+    let (_node, board) = alone().await?;
+    board.map("seats").put(17, true).await?;
+    let found = board.explain("seats", Some(&"17".into()), 9)?;
+    assert_eq!(found.first().map(|map| &map.rows[0].key), Some(&Some(Value::Int(17))));
+    Ok(())
+}
+
 #[tokio::test]
 async fn the_explanation_of_an_item_or_a_job_has_all_its_rows() -> Result<()> {
     let (_node, board) = alone().await?;

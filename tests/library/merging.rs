@@ -51,6 +51,20 @@ async fn a_merge_adds_a_gain_once_and_skips_settings_and_expired_rows() -> Resul
     Ok(())
 }
 
+/// The undo subtracted the amount and kept the record of the merge. So no later merge added that amount.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_merge_after_an_undo_loses_no_amount() -> Result<()> {
+    let (node, board) = alone().await?;
+    let copy = node.create("copy").await?;
+    board.counter("likes").add(3).await?;
+    copy.keep_undo(9).await?;
+    copy.merge_from(&board, Run::Write).await?;
+    copy.undo().await?;
+    copy.merge_from(&board, Run::Write).await?;
+    assert_eq!(copy.counter("likes").get()?, 3);
+    Ok(())
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_merge_keeps_concurrent_fields_and_finds_a_key_in_another_spelling() -> Result<()> {
     let net = network(2).await?;
