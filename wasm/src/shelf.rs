@@ -161,7 +161,9 @@ fn store_error(error: &JsValue) -> StoreError {
     let message = text("message").unwrap_or_else(|| format!("{error:?}"));
     let is_full = text("code").is_some_and(|code| ["QUOTA", "ENOSPC", "EDQUOT"].contains(&code.as_str()))
         || text("name").is_some_and(|name| name == "QuotaExceededError");
-    if is_full { StoreError::Full(message) } else { StoreError::Io(message) }
+    // `Full` adds its own advice.
+    let cause = message.split_once(": free some").map_or(&*message, |(cause, _)| cause);
+    if is_full { StoreError::Full(cause.into()) } else { StoreError::Io(message) }
 }
 
 /// Converts the stored spaces to the library's form.

@@ -38,6 +38,7 @@ test("on a full disk, a guest tab reports the error and keeps its change in memo
   })()`);
   assert.equal(said, "QUOTA", `${kept} were kept: ${why}`);
   assert.match(why, /free some.*in this tab only/);
+  assert.doesNotMatch(why, /free some.*free some/);
   assert.ok(kept > 20, `${kept}`);
   assert.equal(await tab.evaluate("board.likes.value"), kept + 1);
   await until(tab, "board.$.status.value.onlyHere > 0 && /only in this tab/.test(board.$.status.value.text)");
