@@ -21,10 +21,14 @@ impl Space {
     /// Choose devices that are always on. A voter counts only while it is directly connected to the device that waits.
     /// Each call replaces the whole list. Of two concurrent calls the newer wins, so let one person manage the list.
     pub fn set_voters(&self, voters: &[PeerId]) -> Commit<()> {
-        let mut voters: Vec<String> = voters.iter().map(ToString::to_string).collect();
-        voters.sort();
-        voters.dedup();
-        self.register(VOTERS).put(voters)
+        // A call of `sort` would add another copy of it to the download of a page.
+        let mut sorted = Vec::<String>::new();
+        for voter in voters.iter().map(ToString::to_string) {
+            if let Err(at) = sorted.binary_search(&voter) {
+                sorted.insert(at, voter);
+            }
+        }
+        self.register(VOTERS).put(sorted)
     }
 
     /// Returns the voters. The list is empty until it is set.
