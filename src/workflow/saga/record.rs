@@ -138,6 +138,10 @@ impl Record {
     /// Merges an older concurrent record into this one. Each step gets the later stage. If either record rolls back,
     /// the result does.
     fn join(mut self, older: Self) -> Self {
+        if self.is_over() {
+            // Its reason is out of date, and must not stop the work that the other record brings.
+            self.stuck = None;
+        }
         for (name, mark) in older.steps {
             let own = self.steps.entry(name).or_default();
             *own = std::mem::take(own).join(mark);
@@ -208,6 +212,18 @@ mod tests {
             let (joined, is_due) = Record::joined(records).expect("two");
             assert_eq!((joined.state(), is_due), (SagaState::Undone("no room".into()), true));
             assert!(!Record::joined(vec![joined.clone(), joined]).expect("two").1, "two devices wrote it");
+        }
+    }
+
+    /// Regression: the merge was stuck for an outdated reason. Both records expired a week later, and the room stayed booked.
+    #[test]
+    fn a_rollback_that_was_stuck_once_compensates_a_later_step() {
+        let done = Record { is_complete: true, ..record(&[("seat", Stage::Done), ("room", Stage::Done)]) };
+        let mut undone = record(&[("seat", Stage::Undone)]);
+        (undone.turned, undone.stuck) = (Some("no room".into()), Some("no internet".into()));
+        for records in [vec![undone.clone(), done.clone()], vec![done, undone]] {
+            let (joined, is_due) = Record::joined(records).expect("two");
+            assert_eq!((joined.state(), is_due), (SagaState::Undoing("no room".into()), true));
         }
     }
 
