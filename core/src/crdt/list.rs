@@ -235,6 +235,12 @@ impl ListView {
         value: &Value,
     ) -> Result<ItemId, W::Error> {
         let home = encode_home(spot, value)?;
+        if let Some(id) = id
+            && !rows.entries(&self.row(id, MOVED)?)?.is_empty()
+        {
+            // A move that was concurrent with the removal of this id has left its row behind.
+            rows.remove(self.row(id, MOVED)?)?;
+        }
         let id = id.unwrap_or_else(|| ItemId::new(&fresh, &home));
         rows.put(self.row(id, VALUE)?, home).map(|()| id)
     }

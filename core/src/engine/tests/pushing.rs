@@ -19,6 +19,22 @@ fn edit(list: &ListView, tx: &mut Transaction<'_, MemoryStore>, what: u8) -> Res
     }
 }
 
+/// One device moved the item while another removed it. Pushed again under its key, it appeared at the place of that move.
+#[test]
+fn an_item_that_returns_under_its_key_comes_last() {
+    let (mut pair, list, key) = (apart(1 << 20), ListView::at("list").unwrap(), OnceKey::new("key"));
+    let push = |tx: &mut Transaction<'_, MemoryStore>| {
+        list.push(tx, "other").and_then(|_| list.push_once(tx, &key, "keyed"))
+    };
+    let (id, _) = pair.engines[0].write(NOW, push).unwrap();
+    pair.meet(1, |_, _| {});
+    pair.engines[0].write(NOW, |tx| list.move_to(tx, id, 0)).unwrap();
+    pair.engines[1].write(NOW, |tx| list.remove(tx, id)).unwrap();
+    pair.meet(2, |_, _| {});
+    pair.engines[0].write(NOW, push).unwrap();
+    assert_eq!(list.items(&pair.engines[0].reader()).unwrap()[2].id, id);
+}
+
 properties! {
     /// Between two pushes, either device may edit the list. A transaction may edit before it pushes, and may fail.
     fn a_push_at_a_remembered_end_comes_last(steps: Vec<(u8, u8)>) -> bool {
