@@ -73,17 +73,21 @@ impl<S: Clone> Checkpoints<S> {
         self.marks.last().map_or(0, |mark| mark.entries)
     }
 
-    /// Above the limit, drops every second checkpoint of the older half. Older checkpoints end up further apart.
-    fn thin(&mut self) {
+    /// Adds the newest checkpoint. Above the limit, drops the one that saves a late entry the smallest share of its steps.
+    /// The gaps then grow with the distance from the end.
+    ///
+    /// The two checkpoints around the log's `first` entry stay. After a trim, no earlier one can replace them.
+    fn push(&mut self, mark: Mark<S>, first: Option<Place>) {
+        self.marks.push(mark);
         if self.marks.len() <= MOST {
             return;
         }
-        let old = self.marks.len() / 2;
-        let mut at = 0;
-        self.marks.retain(|_| {
-            at += 1;
-            at > old || at % 2 == 0
-        });
+        let trimmed = self.marks.partition_point(|mark| Some(mark.place) < first);
+        let steps_from = |at: usize| u128::from(self.entries().saturating_sub(self.marks[at].entries)) + 1;
+        let spare = (1..self.marks.len() - 1).filter(|at| *at != trimmed && at + 1 != trimmed);
+        if let Some(at) = spare.min_by_key(|at| (steps_from(at - 1) << 16) / steps_from(at + 1)) {
+            self.marks.remove(at);
+        }
     }
 }
 
@@ -91,8 +95,8 @@ impl<T: Serialize + DeserializeOwned + 'static> Log<T> {
     /// Like [`Log::fold`], but resumes from `checkpoints` and updates them. Pass the same `step` every time.
     ///
     /// Folded entries stay in the result after they are [trimmed](Log::trim). To keep a log short, fold it, store the
-    /// checkpoints, then trim it. A late entry that belongs among the trimmed ones is applied on top of the newest
-    /// result.
+    /// checkpoints, then trim it. A late entry is applied on top of the newest result if an entry was trimmed after
+    /// the checkpoint that precedes it.
     ///
     /// Entries that are undone or revoked after the fold stay in the result too. A fold with new checkpoints leaves them
     /// out, but it also leaves out all trimmed entries.
@@ -203,7 +207,11 @@ fn go_on<T: DeserializeOwned, S: Clone>(
     if let Some((newest, _)) = &only {
         (entries, result, last) = (newest.entries, Some(newest.result.clone()), Some(newest.place));
     }
-    let decoder = Decoder::of(view.object());
+    let (decoder, mut first) = (Decoder::of(view.object()), None);
+    view.visit(reader, None, |entry| {
+        first = Some(entry.place);
+        ControlFlow::Break(())
+    })?;
     view.visit(reader, behind.as_ref(), |entry| {
         let is_news = only.as_ref().is_none_or(|(_, news)| news.contains(&entry.place));
         if behind == Some(entry.place) || !is_news {
@@ -214,10 +222,12 @@ fn go_on<T: DeserializeOwned, S: Clone>(
                 let place = line.place;
                 // Two stores with one id may have written at the same position. Never put a checkpoint between such
                 // entries.
-                if since >= EVERY && last != Some(place) && only.is_none() {
-                    let reached = last.zip(result.clone());
-                    checkpoints.marks.extend(reached.map(|(place, result)| Mark { place, result, entries }));
-                    checkpoints.thin();
+                if since >= EVERY
+                    && last != Some(place)
+                    && only.is_none()
+                    && let Some((place, result)) = last.zip(result.clone())
+                {
+                    checkpoints.push(Mark { place, result, entries }, first);
                     since = 0;
                 }
                 result = result.take().map(|result| step(result, line));
@@ -233,7 +243,8 @@ fn go_on<T: DeserializeOwned, S: Clone>(
     if let Some(error) = failed {
         return Err(error);
     }
-    checkpoints.marks.extend(last.zip(result).map(|(place, result)| Mark { place, result, entries }));
-    checkpoints.thin();
+    if let Some((place, result)) = last.zip(result) {
+        checkpoints.push(Mark { place, result, entries }, first);
+    }
     Ok(())
 }

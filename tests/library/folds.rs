@@ -151,3 +151,56 @@ async fn checkpoints_stay_few_and_an_unreadable_entry_leaves_them_unchanged() ->
     assert_eq!(kept, before);
     Ok(())
 }
+
+/// Folds `before` entries, and then 100 single ones. An entry of another device arrives last, and lies between the two groups.
+/// Returns the steps that it costs.
+async fn steps_for_a_late_entry(before: u64, trims: bool) -> rejoin::Result<u64> {
+    let ada =
+        Node::memory_builder().listen(["/ip4/127.0.0.1/tcp/0".parse().expect("an address")]).open().await?;
+    let bo = Node::memory_builder().known_peers(false).open().await?;
+    let board = ada.create("board").await?;
+    let copy = bo.join(&board.ticket(Grant::Write).await?).await?;
+    let (log, mut kept) = (board.log::<u64>("log"), Checkpoints::new(7));
+    for value in 0..before {
+        log.append(value).detach()?;
+        log.fold_on(&mut kept, step)?;
+    }
+    if trims {
+        log.trim(&Place::END).await?;
+    }
+    board.settled().await?;
+    // The wall clock orders the entries of devices that are apart.
+    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    copy.log::<u64>("log").append(before).await?;
+    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+    for value in before + 1..=before + 100 {
+        log.append(value).await?;
+        log.fold_on(&mut kept, step)?;
+    }
+    bo.sync(&copy, &ada.addresses()[0]).await?;
+    equal(&board, &copy).await;
+    let mut steps = 0;
+    let result = log.fold_on(&mut kept, |sum, line| {
+        steps += 1;
+        step(sum, line)
+    })?;
+    assert_eq!(result, (0..=before + 100).fold(7_u64, |sum, value| sum.wrapping_mul(31).wrapping_add(value)));
+    Ok(steps)
+}
+
+/// Regression: only the last 30 folds kept checkpoints, so an older entry made the fold start over.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_entry_costs_in_proportion_to_the_entries_after_it() -> rejoin::Result<()> {
+    let steps = steps_for_a_late_entry(1000, false).await?;
+    assert!((101..250).contains(&steps), "{steps} steps");
+    Ok(())
+}
+
+/// Regression: the checkpoint at a trim was dropped, so later entries were folded in their order of arrival.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_entry_after_a_trim_is_folded_in_its_place() -> rejoin::Result<()> {
+    for before in 20..23 {
+        assert_eq!(steps_for_a_late_entry(before, true).await?, 101);
+    }
+    Ok(())
+}
