@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use rejoin_core::SpaceId;
 use rejoin_core::image::{About, Fact};
-use rejoin_core::row::{Kind, expiry};
+use rejoin_core::row::{Entry, Kind, RowKey, expiry};
 use rejoin_core::store::StoreError;
 use rejoin_net::backup::{self, Draft, Progress, Saved, Subject};
 use rejoin_net::store::{FreshStore, OpenOptions};
@@ -225,30 +225,22 @@ fn subject(space: &Space) -> Result<Subject> {
 }
 
 /// Replaces the older backup. The check uses the finished draft, because rows may be deleted while it is written.
-fn put_in_place(draft: Draft, path: &Path, may_shrink: bool) -> Result<Vec<Saved>> {
+fn put_in_place(mut draft: Draft, path: &Path, may_shrink: bool) -> Result<Vec<Saved>> {
     if !may_shrink && path.is_file() {
-        check_shrinking(path, draft.saved())?;
+        check_shrinking(path, &mut draft)?;
     }
     Ok(draft.put_in_place()?)
 }
 
 /// Fails if the backup at a path holds much more of a space than the new one.
-fn check_shrinking(path: &Path, new: &[Saved]) -> Result<()> {
-    let new: BTreeMap<_, _> = new.iter().map(|saved| (saved.about.space, saved.contents.rows)).collect();
-    let (mut old, mut last) = (BTreeMap::<SpaceId, u64>::new(), None);
+fn check_shrinking(path: &Path, draft: &mut Draft) -> Result<()> {
+    let (mut old, mut new) = (BTreeMap::new(), BTreeMap::new());
     // A damaged backup is compared as far as it can be read.
-    let _ = backup::visit_rows(path, &mut |space, key, entries| {
-        // Queues drain, values expire, and texts and documents are compacted, all without a loss.
-        let counts = match key.kind() {
-            Kind::QUEUE | Kind::ONCE => false,
-            Kind::DOCUMENT | Kind::TEXT => last.replace((space, key.object())) != Some((space, key.object())),
-            kind => entries.iter().any(|entry| expiry(kind, &entry.payload).is_none()),
-        };
-        *old.entry(space).or_default() += u64::from(counts);
-    });
+    let _ = backup::visit_rows(path, &mut count_lasting(&mut old));
+    draft.visit_rows(&mut count_lasting(&mut new))?;
     for (space, before) in old {
-        let now = new.get(&space).copied().unwrap_or(0);
-        if now * 2 < before && (now == 0 || before - now >= 10) {
+        let (now, is_empty) = new.get(&space).map_or((0, true), |now| (*now, false));
+        if now * 2 < before && (is_empty || before - now >= 10) {
             let saved = backup::verify(path, &mut |_| {}).unwrap_or_default();
             let name = saved.iter().find(|saved| saved.about.space == space).map(name_in);
             let name = name.unwrap_or_else(|| space.to_string()[..8].to_owned());
@@ -256,6 +248,22 @@ fn check_shrinking(path: &Path, new: &[Saved]) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Counts the rows whose disappearance is a loss. Each space that has any row gets a count.
+fn count_lasting(counts: &mut BTreeMap<SpaceId, u64>) -> impl FnMut(SpaceId, RowKey, Vec<Entry>) {
+    let mut last = None;
+    move |space, key, entries| {
+        let is_lasting = match key.kind() {
+            Kind::QUEUE | Kind::ONCE => false,
+            // Their rows are compacted, so each object counts once.
+            Kind::DOCUMENT | Kind::TEXT | Kind::PN_COUNTER => {
+                last.replace((space, key.object())) != Some((space, key.object()))
+            }
+            kind => entries.iter().any(|entry| expiry(kind, &entry.payload).is_none()),
+        };
+        *counts.entry(space).or_default() += u64::from(is_lasting);
+    }
 }
 
 fn load(

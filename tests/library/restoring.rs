@@ -110,6 +110,35 @@ async fn a_backup_is_kept_if_all_its_rows_are_gone_or_over_half_and_ten() -> Res
     Ok(())
 }
 
+/// Regression: keys counted as data in the new backup, and hid the loss. In the old one, their counter rows raised a false alarm.
+#[tokio::test(flavor = "multi_thread")]
+async fn idempotency_keys_neither_hide_a_loss_nor_count_as_one() -> Result<()> {
+    for is_cleared in [true, false] {
+        let (home, (node, board)) = (folder(), alone().await?);
+        let (backup, tags) = (home.path().join("backup"), board.set::<u8>("tags"));
+        let written = board.batch(|batch| {
+            for order in 0..60 {
+                batch.once(&order.to_string())?;
+                batch.add(&board.counter("orders"), 1);
+                batch.insert(&tags, order % 20);
+            }
+            Ok(())
+        });
+        written.await?;
+        board.backup(&backup).await?;
+        if is_cleared {
+            tags.clear().await?;
+            let outcome = board.backup(&backup).await;
+            assert!(matches!(outcome, Err(Error::BackupShrinks { before: 21, now: 1, .. })), "{outcome:?}");
+        } else {
+            assert_eq!(board.forget_once(std::time::SystemTime::now() + Duration::from_secs(60)).await?, 120);
+            assert_eq!(board.backup(&backup).await?.contents.rows, 21);
+        }
+        node.close().await?;
+    }
+    Ok(())
+}
+
 /// The check came before the snapshots, so the good backup was replaced.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backup_is_kept_if_a_space_is_cleared_while_an_earlier_one_is_written() -> Result<()> {

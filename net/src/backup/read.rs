@@ -25,7 +25,7 @@ const BYTES: usize = 8 * 1024 * 1024;
 /// Fails if the file is unreadable or is not a valid backup.
 pub fn verify(path: &Path, progress: &mut dyn FnMut(Progress)) -> Result<Vec<Saved>, BackupError> {
     let mut saved = Vec::new();
-    read(path, progress, &mut |about, part| {
+    read(&open(path)?, path, progress, &mut |about, part| {
         if let Part::Close(contents, _) = part {
             saved.push(Saved { about: about.clone(), contents });
         }
@@ -42,7 +42,16 @@ pub fn visit_rows(
     path: &Path,
     visit: &mut dyn FnMut(SpaceId, RowKey, Vec<Entry>),
 ) -> Result<(), BackupError> {
-    read(path, &mut |_| {}, &mut |about, part| {
+    visit_rows_of(&open(path)?, path, visit)
+}
+
+/// Like [`visit_rows`], for a file that is open and positioned at its start.
+pub(super) fn visit_rows_of(
+    file: &File,
+    path: &Path,
+    visit: &mut dyn FnMut(SpaceId, RowKey, Vec<Entry>),
+) -> Result<(), BackupError> {
+    read(file, path, &mut |_| {}, &mut |about, part| {
         let (Part::Changes(changes) | Part::Close(_, changes)) = part else { return Ok(()) };
         for (_, key, value) in changes.into_iter().filter(|(table, ..)| *table == Table::Rows) {
             let entries = value.and_then(|value| codec::decode(&value).ok());
@@ -72,7 +81,7 @@ pub fn load(
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Vec<(FreshStore, Saved)>, BackupError> {
     let (mut done, mut filling) = (Vec::new(), None);
-    read(path, progress, &mut |about, part| {
+    read(&open(path)?, path, progress, &mut |about, part| {
         match part {
             Part::Space(about) => {
                 filling = begin(&about)?.map(|(store, facts)| Filling::new(about.space, store, facts));
@@ -95,13 +104,20 @@ pub fn load(
     Ok(done)
 }
 
+fn open(path: &Path) -> Result<File, BackupError> {
+    File::open(path).map_err(|error| BackupError::Image {
+        path: path.to_owned(),
+        error: ImageError::Source(error.to_string()),
+    })
+}
+
 fn read(
+    file: &File,
     path: &Path,
     progress: &mut dyn FnMut(Progress),
     take: &mut dyn FnMut(&About, Part) -> Result<(), BackupError>,
 ) -> Result<(), BackupError> {
     let bad = |error| BackupError::Image { path: path.to_owned(), error };
-    let file = File::open(path).map_err(|error| bad(ImageError::Source(error.to_string())))?;
     let of = file.metadata().map_or(0, |facts| facts.len());
     let mut file = BufReader::with_capacity(BUFFER, file);
     let mut source = |buffer: &mut [u8]| file.read(buffer).map_err(|error| error.to_string());

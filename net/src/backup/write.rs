@@ -2,13 +2,15 @@
 
 use std::ffi::OsString;
 use std::fs::{self, File, TryLockError};
-use std::io::{self, BufWriter, ErrorKind, Read, Write};
+use std::io::{self, BufWriter, ErrorKind, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 
 use rejoin_core::SpaceId;
 use rejoin_core::image::{Fact, ImageSink, ImageWriter, looks_like_image};
+use rejoin_core::row::{Entry, RowKey};
 use rejoin_core::store::StoreError;
 
+use super::read::visit_rows_of;
 use super::{BackupError, Progress, Saved};
 use crate::clock::wall_ms;
 use crate::replica::Replica;
@@ -85,6 +87,19 @@ impl Draft {
     /// Returns a summary of each space.
     pub fn saved(&self) -> &[Saved] {
         &self.saved
+    }
+
+    /// Reads the draft back, and visits each row with its space.
+    ///
+    /// # Errors
+    /// The draft is unreadable or damaged.
+    pub fn visit_rows(
+        &mut self,
+        visit: &mut dyn FnMut(SpaceId, RowKey, Vec<Entry>),
+    ) -> Result<(), BackupError> {
+        // On Windows, only the handle that holds the lock may read the file.
+        self.pending.file.rewind().map_err(|error| self.pending.failed(&error))?;
+        visit_rows_of(&self.pending.file, &self.pending.fresh, visit)
     }
 
     /// Replaces the previous file, and returns a summary of each space.
