@@ -120,20 +120,21 @@ impl Space {
         let mut forgotten = 0;
         for path in counters {
             let counter = PnCounterView::at(&path)?;
-            forgotten += self.in_parts(|tx| counter.forget_once(tx, before, FORGOTTEN)).await?;
+            forgotten +=
+                self.in_parts(|tx, cursor| counter.forget_once_from(tx, cursor, before, FORGOTTEN)).await?;
         }
         let records = OnceView::of_space()?;
-        Ok(forgotten + self.in_parts(|tx| records.forget(tx, before, FORGOTTEN)).await?)
+        Ok(forgotten + self.in_parts(|tx, cursor| records.forget_from(tx, cursor, before, FORGOTTEN)).await?)
     }
 
     /// Runs transactions until one has nothing left to do.
     async fn in_parts(
         &self,
-        forget: impl Fn(&mut Transaction<'_, Storage>) -> Result<usize, WriteError>,
+        forget: impl Fn(&mut Transaction<'_, Storage>, &mut Vec<u8>) -> Result<usize, WriteError>,
     ) -> Result<usize> {
-        let mut forgotten = 0;
+        let (mut forgotten, mut cursor) = (0, Vec::new());
         loop {
-            let outcome = self.replica().write_to_keep(|tx| forget(tx).map_err(Error::from));
+            let outcome = self.replica().write_to_keep(|tx| forget(tx, &mut cursor).map_err(Error::from));
             let part = Commit::new(self.replica(), outcome).await?;
             forgotten += part;
             if part < FORGOTTEN {

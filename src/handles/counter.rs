@@ -22,7 +22,10 @@ impl Counter {
     ///
     /// This is one transaction, or several if the counter has thousands of additions with [keys](crate::Batch::once).
     pub fn reset(&self) -> Commit<()> {
-        while self.0.write(|view, tx| view.reset_surplus(tx, RESET)).value() == Some(&true) {}
+        let mut cursor = Vec::new();
+        while self.0.write(|view, tx| view.reset_surplus_from(tx, &mut cursor, RESET)).value() == Some(&true)
+        {
+        }
         self.0.write(|view, tx| view.reset(tx))
     }
 

@@ -117,33 +117,55 @@ impl OnceView {
         before: Timestamp,
         most: usize,
     ) -> Result<usize, W::Error> {
-        let old = old_rows(&self.0, rows, before, most, |_, _| true)?;
+        self.forget_from(rows, &mut Vec::new(), before, most)
+    }
+
+    /// Like [`forget`](Self::forget), for a series of transactions. It begins at `cursor`, which is empty at first, and advances it.
+    pub fn forget_from<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        cursor: &mut Vec<u8>,
+        before: Timestamp,
+        most: usize,
+    ) -> Result<usize, W::Error> {
+        let old = select(&self.0, rows, cursor, most, &|_, entries| are_older(entries, before))?;
         let count = old.len();
         old.into_iter().try_for_each(|(row, _)| rows.remove(row))?;
         Ok(count)
     }
 }
 
-/// Up to `most` `wanted` rows whose entries are all older than `before`, with their amounts.
-fn old_rows<R: ReadRows>(
+/// Up to `most` `wanted` rows from the element `cursor` on, with their amounts. Moves the cursor to the last of them.
+fn select<R: ReadRows>(
     object: &Object,
     rows: &R,
-    before: Timestamp,
+    cursor: &mut Vec<u8>,
     most: usize,
-    wanted: impl Fn(&[u8], &[Entry]) -> bool,
+    wanted: &dyn Fn(&[u8], &[Entry]) -> bool,
 ) -> Result<Vec<(RowKey, i64)>, R::Error> {
-    let mut old = Vec::new();
-    rows.scan(object, &[], &mut |row, entries| {
-        if old.len() == most {
+    let mut found = Vec::new();
+    rows.scan(object, cursor, &mut |row, entries| {
+        if found.len() == most {
             return ControlFlow::Break(());
         }
-        let is_old = entries.iter().all(|entry| entry.timestamp() < before);
-        if is_old && wanted(row.element(), entries) {
-            old.push((row.clone(), amount(entries).unwrap_or(0)));
+        if wanted(row.element(), entries) {
+            found.push((row.clone(), amount(entries).unwrap_or(0)));
         }
         ControlFlow::Continue(())
     })?;
-    Ok(old)
+    if let Some((last, _)) = found.last() {
+        *cursor = last.element().to_vec();
+    }
+    Ok(found)
+}
+
+fn are_older(entries: &[Entry], time: Timestamp) -> bool {
+    entries.iter().all(|entry| entry.timestamp() < time)
+}
+
+/// Whether a row of a counter belongs to a key that was not reset.
+fn has_amount(element: &[u8], entries: &[Entry]) -> bool {
+    keyed(element, entries).is_some_and(|amount| amount != 0)
 }
 
 /// The winning attempt: the newest that decodes.
@@ -180,32 +202,30 @@ impl PnCounterView {
 
     /// Resets the amounts of all keys that the writer sees.
     pub(super) fn reset_once<W: WriteRows>(&self, rows: &mut W) -> Result<(), W::Error> {
-        let counting = self.counting_rows(rows, usize::MAX)?;
-        counting.into_iter().try_for_each(|row| rows.put(row, payload(0)))
+        let counting = select(self.object(), rows, &mut Vec::new(), usize::MAX, &has_amount)?;
+        counting.into_iter().try_for_each(|(row, _)| rows.put(row, payload(0)))
     }
 
     /// Resets `most` keys if the counter has more than that, and returns whether it did. Repeat this in separate transactions until it
     /// returns `false`. Then [`reset`](PnCounterView::reset) fits into one transaction.
     pub fn reset_surplus<W: WriteRows>(&self, rows: &mut W, most: usize) -> Result<bool, W::Error> {
-        let mut counting = self.counting_rows(rows, most.saturating_add(1))?;
+        self.reset_surplus_from(rows, &mut Vec::new(), most)
+    }
+
+    /// Like [`reset_surplus`](Self::reset_surplus), with a [cursor](OnceView::forget_from).
+    pub fn reset_surplus_from<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        cursor: &mut Vec<u8>,
+        most: usize,
+    ) -> Result<bool, W::Error> {
+        let mut counting = select(self.object(), rows, cursor, most.saturating_add(1), &has_amount)?;
         let is_surplus = counting.len() > most;
         if is_surplus {
             counting.truncate(most);
-            counting.into_iter().try_for_each(|row| rows.put(row, payload(0)))?;
+            counting.into_iter().try_for_each(|(row, _)| rows.put(row, payload(0)))?;
         }
         Ok(is_surplus)
-    }
-
-    /// Up to `most` rows of keys that were not reset.
-    fn counting_rows<R: ReadRows>(&self, rows: &R, most: usize) -> Result<Vec<RowKey>, R::Error> {
-        let mut counting = Vec::new();
-        rows.scan(self.object(), &[], &mut |row, entries| {
-            if keyed(row.element(), entries).is_some_and(|amount| amount != 0) {
-                counting.push(row.clone());
-            }
-            if counting.len() < most { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
-        })?;
-        Ok(counting)
     }
 
     /// Forgets up to `most` keys that were used before a time, without changing the value, and returns their number. It forgets only keys
@@ -216,12 +236,23 @@ impl PnCounterView {
         before: Timestamp,
         most: usize,
     ) -> Result<usize, W::Error> {
+        self.forget_once_from(rows, &mut Vec::new(), before, most)
+    }
+
+    /// Like [`forget_once`](Self::forget_once), with a [cursor](OnceView::forget_from).
+    pub fn forget_once_from<W: WriteRows>(
+        &self,
+        rows: &mut W,
+        cursor: &mut Vec<u8>,
+        before: Timestamp,
+        most: usize,
+    ) -> Result<usize, W::Error> {
         let author = rows.author();
-        let is_mine = |element: &[u8], entries: &[Entry]| {
+        let is_due = |element: &[u8], entries: &[Entry]| {
             let own = || counting(entries).is_some_and(|(entry, _)| entry.dot.replica == author);
-            keyed(element, entries).is_some_and(|amount| amount == 0 || own())
+            are_older(entries, before) && keyed(element, entries).is_some_and(|amount| amount == 0 || own())
         };
-        let old = old_rows(self.object(), rows, before, most, is_mine)?;
+        let old = select(self.object(), rows, cursor, most, &is_due)?;
         let count = old.len();
         for (row, amount) in old {
             rows.remove(row)?;
@@ -325,6 +356,25 @@ mod tests {
         assert!(done.view().is_empty(done.rows()).unwrap() && begin(&mut done));
         assert_ne!(key, OnceKey::new("order-18"));
         assert!(key != key.act(0) && key.act(0) != key.act(1));
+    }
+
+    /// Regression: each transaction of a long reset or removal read all earlier rows again, which took quadratic time.
+    #[test]
+    fn a_cursor_leaves_out_no_later_row_and_reads_no_earlier_one() {
+        let mut keys: Vec<_> = (0..8).map(|key| alloc::format!("{key}")).collect();
+        keys.sort_by_key(|key| OnceKey::new(key));
+        let (mut counter, mut cursor) = (PnCounter::new(A), Vec::new());
+        assert!(keys[1..].iter().all(|key| add(&mut counter, key, 1)));
+        while counter.write(|view, rows| view.reset_surplus_from(rows, &mut cursor, 2)).unwrap() {
+            add(&mut counter, &keys[0], 100);
+        }
+        assert_eq!(counter.value(), 101, "the last key and the one behind the cursor are left for `reset`");
+        cursor.clear();
+        let parts = [(); 3].map(|()| {
+            add(&mut counter, &keys[0], 100);
+            counter.write(|view, rows| view.forget_once_from(rows, &mut cursor, LATER, 3)).unwrap()
+        });
+        assert_eq!((parts, counter.value()), ([3, 3, 2], 201));
     }
 
     #[test]
