@@ -98,9 +98,16 @@ impl Terms {
             let key = header.to_str().ok().filter(|key| (1..=KEY_BYTES).contains(&key.len()));
             let key =
                 key.map(|key| key.strip_prefix('"').and_then(|key| key.strip_suffix('"')).unwrap_or(key));
-            key.ok_or_else(|| {
-                Problem::new(Kind::BadRequest, "`Idempotency-Key` must be 1 to 255 ASCII characters")
-            })
+            match key {
+                None => {
+                    Err(Problem::new(Kind::BadRequest, "`Idempotency-Key` must be 1 to 255 ASCII characters"))
+                }
+                Some("") => Err(Problem::new(
+                    Kind::InvalidData,
+                    "`Idempotency-Key` is empty: give each write its own key",
+                )),
+                Some(key) => Ok(key),
+            }
         });
         Ok(Self {
             once: key.transpose()?.map(|key| (key.to_owned(), describe())),

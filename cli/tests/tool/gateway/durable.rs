@@ -19,6 +19,8 @@ fn a_retry_with_a_key_changes_nothing() {
     assert_eq!(home.ask("counter add board/n 5 --once k1")["done_before"], true);
     add("k1", 6).problem(422, "key-reused", "`k1`");
     add(&"k".repeat(256), 1).problem(400, "bad-request", "255");
+    // A script with an unset variable sent this, and all its writes after the first were skipped.
+    add("\"\"", 1).problem(422, "invalid-data", "is empty");
 
     client.once("k2", "PUT maps/m/a", "1").ok();
     client.once("k3", "DELETE maps/m/a", "").ok();
