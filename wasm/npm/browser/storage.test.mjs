@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { readFile, readdir, writeFile } from "node:fs/promises";
+import { readFile, readdir, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { test } from "node:test";
 
@@ -230,24 +230,49 @@ test("a damaged database that Chromium deletes is reported, even a new one", asy
   assert.deepEqual(await second.it.evaluate("lost"), { spaces: ["board"], unsynced: 1 });
 });
 
-test("a full disk is reported, and awaited writes stay readable", async (t) => {
-  const { server, launchOnSmallDisk } = await set(t);
+/** Writes until that fails. Gives the number of stored writes, and the code and text of the error. */
+const FILL = `(async () => {
+  for (let n = 0; n < 1000; n += 1) {
+    try {
+      await board.$.batch(() => {
+        board.likes.add(1);
+        board.tasks.set("same", crypto.getRandomValues(new Uint8Array(60_000)));
+      });
+    } catch (error) {
+      return [n, error.code, error.message];
+    }
+  }
+  return [1000, "fine", ""];
+})()`;
+
+// Regression: a disk that filled before the quota did gave only Chromium's text, such as "Failed to write blobs (IOError)".
+test("a full disk is reported with advice, and the page works again after it is followed", async (t) => {
+  const { server, folder, launchOnSmallDisk } = await set(t);
   const browser = await launchOnSmallDisk("30m");
+  // On a full disk, Chromium may evict other storage.
+  await browser.defaultBrowserContext().overridePermissions(server.url, ["persistent-storage"]);
   const it = await page(t, browser, server.url);
   await it.evaluate(OPEN);
-  const [kept, said, why] = await it.evaluate(`(async () => {
-    for (let n = 0; n < 1000; n += 1) {
-      try {
-        await board.$.batch(() => {
-          board.likes.add(1);
-          board.tasks.set("same", crypto.getRandomValues(new Uint8Array(60_000)));
-        });
-      } catch (error) {
-        return [n, error.code, error.message];
-      }
-    }
-    return [1000, "fine", ""];
-  })()`);
+  await it.evaluate("board.likes.add(1).then(() => 0)");
+  const filler = `/proc/${browser.process().pid}/root${folder}/filler`;
+  await assert.rejects(writeFile(filler, Buffer.alloc(32e6)), { code: "ENOSPC" });
+  const [kept, said, why] = await it.evaluate(FILL);
+  assert.equal(said, "LOST");
+  assert.match(why, /free some space/);
+  await rm(filler);
+  await it.reload();
+  await it.waitForFunction("globalThis.rejoin !== undefined");
+  assert.equal(await it.evaluate(OPEN), 1 + kept);
+  assert.equal(await it.evaluate("board.likes.add(1).then(() => board.likes.value)"), 2 + kept);
+});
+
+test("an exceeded quota is reported, and awaited writes stay readable", async (t) => {
+  const { server, launch } = await set(t);
+  const it = await page(t, await launch(), server.url);
+  const session = await it.createCDPSession();
+  await session.send("Storage.overrideQuotaForOrigin", { origin: new URL(server.url).origin, quotaSize: 18e6 });
+  await it.evaluate(OPEN);
+  const [kept, said, why] = await it.evaluate(FILL);
   assert.equal(said, "LOST", `${kept} were kept`);
   assert.match(why, /free some/);
   assert.ok(kept > 20);

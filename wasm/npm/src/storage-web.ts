@@ -56,7 +56,10 @@ function failed(error: DOMException | null): RejoinError {
   if (error?.name === "QuotaExceededError") {
     return new RejoinError("QUOTA", "there is no room for this page: free some; everything kept so far is safe, and reading goes on");
   }
-  return new RejoinError("STORAGE", `the database of the browser failed: ${error?.message ?? "it did not say why"}`);
+  const cause = error?.message ?? "it did not say why";
+  // Chromium reports a full disk in this way, and closes the database.
+  const advice = /IO ?error/i.test(cause) ? "; if the disk is full, free some space and reload the page" : "";
+  return new RejoinError("STORAGE", `the database of the browser failed: ${cause}${advice}`);
 }
 
 /** A piece of metadata of a space. An undefined value deletes it. */
