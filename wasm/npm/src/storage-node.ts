@@ -282,6 +282,11 @@ class Folder implements Storage {
         this.#broken.set(space, error);
       }
       if (!isFull(error)) this.#broken.set(space, error);
+      if (isNew) {
+        // The next write then syncs the folder.
+        this.#files.delete(space);
+        await file.close().catch(() => {});
+      }
       throw error;
     }
   }

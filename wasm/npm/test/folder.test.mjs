@@ -261,3 +261,20 @@ test("an append syncs the folder if a compaction has failed to", async (t) => {
   await storage.close();
   assert.deepEqual(await records(path), ["image", "two", "three"]);
 });
+
+// Otherwise a power cut could remove the new journal, with all changes that were awaited.
+test("an append syncs the folder if the first one has met a full disk", async (t) => {
+  const path = await folder(t);
+  const storage = await openFolder(path);
+  let [appends, syncs] = [0, 0];
+  onOpen(t, (file, name) => {
+    const append = file.appendFile.bind(file);
+    file.appendFile = (bytes) => ((appends += 1) === 1 ? failure("ENOSPC") : append(bytes));
+    if (name === path) file.sync = async () => (syncs += 1);
+  });
+  await assert.rejects(storage.append(SPACE, Buffer.from("one")), { code: "ENOSPC" });
+  await storage.append(SPACE, Buffer.from("two"));
+  assert.equal(syncs, 1);
+  await storage.close();
+  assert.deepEqual(await records(path), ["two"]);
+});
