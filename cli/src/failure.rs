@@ -4,6 +4,7 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use rejoin::core::SpaceId;
 use rejoin::core::engine::OpenError;
 use rejoin::core::image::ImageError;
 use rejoin::core::store::StoreError;
@@ -59,13 +60,22 @@ pub(crate) fn talk(words: &str) {
 /// A failure for each space that cannot be opened. It gives the name of the space, or its id if the name is lost too.
 pub(crate) fn unusable(node: &Node) -> Vec<Failure> {
     let failures = node.unusable().into_iter().map(|(id, why)| {
-        let called = match node.space_by_id(&id) {
-            Err(Error::Unusable { name: Some(name), .. }) => format!("`{name}`"),
-            _ => id.to_string(),
-        };
+        let called = name_of_unusable(node, &id).map_or_else(|| id.to_string(), |name| format!("`{name}`"));
         Failure { words: format!("the space {called} cannot be used: {why}"), ..why.as_ref().into() }
     });
     failures.collect()
+}
+
+/// Why a space cannot be opened, after its name if that is readable.
+pub(crate) fn with_name(node: &Node, id: &SpaceId, why: &Error) -> String {
+    name_of_unusable(node, id).map_or_else(|| why.to_string(), |name| format!("{name}: {why}"))
+}
+
+fn name_of_unusable(node: &Node, id: &SpaceId) -> Option<String> {
+    match node.space_by_id(id) {
+        Err(Error::Unusable { name, .. }) => name,
+        _ => None,
+    }
 }
 
 impl From<Mistake> for Failure {

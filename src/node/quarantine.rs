@@ -54,8 +54,8 @@ impl Node {
         self.0.directory.as_ref().is_some_and(|directory| directory.recover_fact(&id, fact::LEFT).is_some())
     }
 
-    /// Whether a space exists here and is unusable because its file is damaged.
-    pub(super) fn is_damaged(&self, space: &SpaceId) -> bool {
+    /// Returns whether a space exists here and is unusable because its file is damaged.
+    pub fn is_damaged(&self, space: &SpaceId) -> bool {
         self.unusable().iter().any(|(id, why)| id == space && is_damage(why))
     }
 

@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use rejoin::core::SpaceId;
-use rejoin::core::id::parse_hex;
 use rejoin::{Error, Node, Restore, Salvage, Salvaged, Saved, Space, verify_backup};
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -39,9 +37,7 @@ pub(super) async fn backup(
         }
     };
     for aside in node.quarantined().iter().map(|file| file.display().to_string()) {
-        let id =
-            Path::new(&aside).file_name().and_then(|name| parse_hex(name.to_str()?.get(..64)?)).map(SpaceId);
-        let id = id.filter(|id| space.is_none() || spaces[0].id() == *id);
+        let id = resolve::space_of_file(aside.as_ref()).filter(|id| space.is_none() || spaces[0].id() == *id);
         if let Some(damaged) = id.and_then(|id| node.listed(&id)) {
             answer.note(format!(
                 "{} was damaged and may lack rows: try `rejoin salvage {aside}`, or `restore --into-space` with an older backup",

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use rejoin::core::SpaceId;
 use rejoin::core::engine::Event;
 use rejoin::core::limits::CLOCK_AHEAD_MS;
 use rejoin::core::row::ReadRows;
@@ -13,6 +14,7 @@ use serde_json::json;
 use super::check::Check;
 use super::resolve::awake;
 use crate::answer::Answer;
+use crate::failure::with_name;
 use crate::phrases::{are, count, span};
 
 /// Larger stores are not verified, so that `doctor` does not take minutes.
@@ -71,10 +73,7 @@ pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
     if !node.is_key_intact() {
         checks.push(Check::wrong("key", KEY_CHANGED[0].into(), KEY_CHANGED[1]));
     }
-    for (id, why) in node.unusable() {
-        let fix = "run `rejoin serve`, which sets a damaged file aside and fetches the data from peers, or `rejoin restore` a backup";
-        checks.push(Check::wrong(&format!("store {id}"), why.to_string(), fix));
-    }
+    checks.extend(node.unusable().iter().map(|(id, why)| unusable(node, id, why)));
     for file in node.quarantined() {
         let fix = "after a sync, run `rejoin salvage FILE` to recover its unsynced changes";
         checks.push(Check::wrong("set aside", format!("{} was found damaged", file.display()), fix));
@@ -88,6 +87,16 @@ pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
     checks.push(peers(node).await);
     checks.extend(places(node));
     answer.say(json!({ "version": env!("CARGO_PKG_VERSION"), "checks": checks }));
+}
+
+fn unusable(node: &Node, id: &SpaceId, why: &Error) -> Check {
+    let fix = match node.is_damaged(id) {
+        true => {
+            "run `rejoin serve`, which sets a damaged file aside and fetches the data from peers, or `rejoin restore` a backup"
+        }
+        false => "fix this cause, and keep the file: no damage was found",
+    };
+    Check::wrong(&format!("store {id}"), with_name(node, id, why), fix)
 }
 
 async fn store(space: &Space) -> Check {

@@ -1,5 +1,7 @@
 //! Turns arguments into spaces, paths and values.
 
+use std::path::Path;
+
 use rejoin::core::SpaceId;
 use rejoin::core::id::parse_hex;
 use rejoin::{Error, Node, Space, Value};
@@ -50,6 +52,11 @@ fn ids_starting(node: &Node, prefix: &str) -> Vec<SpaceId> {
     let mut ids = node.space_ids();
     ids.retain(|id| id.0.starts_with(&first) && id.to_string().starts_with(prefix));
     ids
+}
+
+/// The space of a quarantined file, whose name begins with its id.
+pub(super) fn space_of_file(file: &Path) -> Option<SpaceId> {
+    parse_hex(file.file_name()?.to_str()?.get(..64)?).map(SpaceId)
 }
 
 /// The spaces that a report covers: all, or the awake ones if spaces sleep.

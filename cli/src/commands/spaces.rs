@@ -124,8 +124,19 @@ pub(super) async fn purge(node: &Node, space: &str, answer: &mut Answer<'_>) -> 
     if !space.lost()?.is_empty() {
         answer.note(format!("the writes that `rejoin lost {name}` lists are still stored"));
     }
+    note_quarantined(node, &space, answer);
     answer.say(json!({ "name": name, "id": space.id().to_string() }));
     Ok(())
+}
+
+/// Warns of damaged files of a space, which are never deleted automatically.
+fn note_quarantined(node: &Node, space: &Space, answer: &mut Answer<'_>) {
+    for file in node.quarantined().iter().filter(|file| resolve::space_of_file(file) == Some(space.id())) {
+        answer.note(format!(
+            "{} still holds older data: delete it unless you need to salvage it",
+            file.display()
+        ));
+    }
 }
 
 pub(super) async fn forget(
@@ -144,6 +155,7 @@ pub(super) async fn forget(
     let (name, id) = (space.name().to_owned(), space.id().to_string());
     let is_listed = is_listed(node, &space)?;
     node.forget(&space, even_so).await?;
+    note_quarantined(node, &space, answer);
     if is_listed {
         answer.note("the other members still list this device: ask an admin to revoke it");
     }

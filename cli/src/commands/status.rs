@@ -12,12 +12,12 @@ use super::progress::with_progress;
 use super::resolve::{self, awake};
 use crate::answer::{Answer, Unit};
 use crate::arguments::Receipt;
-use crate::failure::{DAMAGED, Failure};
+use crate::failure::{DAMAGED, Failure, with_name};
 
 pub(super) fn status(node: &Node, answer: &mut Answer<'_>) {
     let without = |id: SpaceId, why: String| json!({ "id": id.to_string(), "error": why });
     let mut unusable: Vec<Value> =
-        node.unusable().into_iter().map(|(id, why)| without(id, why.to_string())).collect();
+        node.unusable().into_iter().map(|(id, why)| without(id, with_name(node, &id, &why))).collect();
     let mut spaces = Vec::new();
     for here in awake(node) {
         match space(node, &here) {

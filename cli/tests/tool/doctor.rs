@@ -68,6 +68,18 @@ fn a_damaged_store_is_reported_without_its_id() {
     assert!(!home.run(&["doctor"]).out.contains(&id));
 }
 
+/// Regression: the advice was to set the file aside or to restore a backup. Both are refused for such a store.
+#[test]
+fn a_store_of_a_later_version_is_not_called_damaged() {
+    let home = Home::with_space("board");
+    let id = home.json(&["spaces"])[0]["id"].as_str().expect("an id").to_owned();
+    crate::damage::make_newer(&home.file());
+    for found in ["board: ", "update rejoin"] {
+        is_wrong(&home, &format!("store {}..", &id[..8]), found, "keep the file");
+    }
+    assert!(home.line("status").out.contains("cannot be used: board: "));
+}
+
 #[test]
 fn the_holder_of_the_lock_is_reported() {
     let home = Home::with_space("board");
@@ -101,6 +113,10 @@ fn a_file_that_was_set_aside_is_reported_until_it_is_deleted() {
     assert!(home.line("status").out.contains("cannot be used"));
     home.serve(&[]).process.kill();
     is_wrong(&home, "set aside", "quarantine", "`rejoin salvage FILE`");
+    home.line("purge board").noted("still holds older data");
+    home.ask("new other");
+    home.line("purge other").fine();
+    home.line("forget board board").noted("still holds older data");
     std::fs::remove_dir_all(home.data().join("quarantine")).expect("removed");
     home.line("doctor").fine();
 }
