@@ -122,7 +122,6 @@ mod tests {
         assert_eq!(documents.held(), (1, 10));
     }
 
-    /// Regression: documents edited in batches were never evicted.
     /// Regression: a text that was written once counted as empty, so an import of many notes kept them all in memory.
     #[tokio::test]
     async fn a_text_counts_with_its_last_edit_and_its_objects() {
@@ -138,6 +137,7 @@ mod tests {
         node.close().await.unwrap();
     }
 
+    /// Regression: documents edited in batches were never evicted.
     #[tokio::test]
     async fn documents_edited_in_batches_are_evicted_and_reloaded() {
         let node = crate::Node::memory_builder().offline(true).document_memory(1).open().await.unwrap();
