@@ -222,8 +222,10 @@ impl Feed {
     /// Waits for the next step. Returns `None` when the node is closed. All reported changes are on this device's disk.
     pub async fn next(&mut self) -> Result<Option<Step>> {
         loop {
-            if let Some(step) = self.ready()? {
-                return Ok(Some(step));
+            match self.ready() {
+                Ok(None) => {}
+                Err(error) if error.is_node_closed() => return Ok(None),
+                step => return step,
             }
             match self.news.recv().await {
                 Ok(News::Closed) | Err(RecvError::Closed) => return Ok(None),

@@ -239,7 +239,8 @@ impl<T: Serialize + DeserializeOwned + Send + 'static> Worker<T> {
         self
     }
 
-    /// Waits for the next job of this device, and claims it. Returns `None` when the node is closed.
+    /// Waits for the next job of this device, and claims it. Returns `None` if the node closes during the wait.
+    /// A later call fails with an error for which [`is_node_closed`](crate::Error::is_node_closed) is true.
     ///
     /// The claim is on disk before this returns, so a job that crashes the process is not retried forever. Cancelling
     /// the call loses no job.

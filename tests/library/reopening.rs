@@ -107,3 +107,23 @@ async fn every_call_after_close_reports_that_the_node_is_closed() -> Result<()> 
     }
     Ok(())
 }
+
+/// Regression: readers reported the end once or twice and then waited for ever, so a `select!` over several could hang.
+/// A feed that was not waiting at that moment returned an error instead.
+#[tokio::test]
+async fn every_wait_for_changes_ends_after_closing() -> Result<()> {
+    let (node, board) = crate::alone().await?;
+    let (mut watch, mut changes) = (board.counter("n").watch(), board.changes());
+    let (mut live, mut feed) =
+        (board.map::<u8, u8>("m").live()?, board.feed(rejoin::Scope::Space, None).await?);
+    assert!(watch.next().await.is_some() && live.next().await.is_some() && feed.next().await?.is_some());
+    node.close().await?;
+    for _ in 0..4 {
+        let ends = async {
+            [watch.next().await.is_none(), changes.next().await.is_none(), live.next().await.is_none()]
+        };
+        assert_eq!(tokio::time::timeout(PATIENCE, ends).await, Ok([true; 3]));
+    }
+    assert!(feed.next().await?.is_none());
+    Ok(())
+}

@@ -481,11 +481,14 @@ impl Shared {
     }
 
     pub(crate) fn tell(&self, news: News) {
-        if matches!(news, News::Closed) {
-            self.is_over.store(true, Ordering::Relaxed);
-        }
+        let (mut sender, is_last) = (self.news(), matches!(news, News::Closed));
         // Having no listener is not an error.
-        let _ = self.news().as_ref().map(|sender| sender.send(news));
+        let _ = sender.as_ref().map(|sender| sender.send(news));
+        if is_last {
+            self.is_over.store(true, Ordering::Relaxed);
+            // Otherwise a listener that asks again would wait for ever.
+            *sender = None;
+        }
     }
 
     pub(crate) fn listen(&self) -> broadcast::Receiver<News> {
