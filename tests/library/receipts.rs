@@ -181,3 +181,17 @@ async fn a_read_queries_as_many_peers_as_requested() {
     boards[0].read_from(17, 3 * PATIENCE).await.expect("all are there");
     net.close().await.expect("closed");
 }
+
+/// Regression: sixteen peers without the space were asked again and again, and the one that had it never got a turn.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_read_reaches_a_holder_among_many_devices_of_other_spaces() -> rejoin::Result<()> {
+    let net = network(18).await?;
+    let board = net.nodes()[0].create("board").await?;
+    let last = net.nodes()[1..].iter().max_by_key(|node| node.id()).expect("there are nodes");
+    let copy = last.join(&board.ticket(Grant::Write).await?).await?;
+    copy.counter("likes").add(7).await?;
+    crate::until("all are connected", || board.summary().is_ok_and(|it| it.peers.len() == 17)).await;
+    board.read_from(1, PATIENCE).await?;
+    assert_eq!(board.counter("likes").get()?, 7);
+    net.close().await
+}

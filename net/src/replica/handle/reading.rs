@@ -5,6 +5,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use rejoin_core::resilience::Backoff;
+use tokio::sync::Semaphore;
 use tokio::sync::broadcast::error::RecvError;
 
 use super::{News, Replica};
@@ -30,13 +31,14 @@ impl Replica {
     }
 
     async fn sync_with_some(&self, stores: usize, patience: Duration, synced: &mut Vec<PeerId>) {
+        let turns = Semaphore::new(ASKED);
         let (mut asked, mut syncing) = (Vec::new(), FuturesUnordered::new());
         let mut news = self.news();
         while synced.len() < stores {
             for peer in self.others() {
-                if syncing.len() < ASKED && !asked.contains(&peer) {
-                    asked.push(peer);
-                    syncing.push(self.sync_at_last(peer, patience));
+                if let Err(at) = asked.binary_search(&peer) {
+                    asked.insert(at, peer);
+                    syncing.push(self.sync_at_last(peer, patience, &turns));
                 }
             }
             tokio::select! {
@@ -60,9 +62,14 @@ impl Replica {
         others.map(|(peer, _)| *peer).collect()
     }
 
-    async fn sync_at_last(&self, peer: PeerId, patience: Duration) -> PeerId {
+    /// Only an attempt takes a turn, because a peer that lacks the space fails for ever.
+    async fn sync_at_last(&self, peer: PeerId, patience: Duration, turns: &Semaphore) -> PeerId {
+        let attempt = || async {
+            let _turn = turns.acquire().await;
+            self.sync_with(peer, patience).await
+        };
         let mut failures = 0;
-        while self.sync_with(peer, patience).await.is_err() {
+        while attempt().await.is_err() {
             failures += 1;
             sleep_until(Instant::now() + PAUSES.pause(failures, draw())).await;
         }
