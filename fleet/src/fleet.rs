@@ -161,6 +161,19 @@ impl Fleet {
         // A copy that is being dropped is closed, and has no token.
         matches!((space.is_joining(), space.is_left(), space.token()), (Ok(false), Ok(false), Ok(_)))
             && !hub::is_arriving(&self.node, &space.id())
+            && !self.awaits_repair(space)
+    }
+
+    /// Whether a copy is empty because its file was damaged, and another holder should have the data.
+    fn awaits_repair(&self, space: &Space) -> bool {
+        let is_its = |file: &PathBuf| {
+            file.file_name().is_some_and(|name| name.to_string_lossy().starts_with(&space.id().to_string()))
+        };
+        space.token().is_ok_and(|token| token.dots().next().is_none())
+            && self.node.quarantined().iter().any(is_its)
+            && self
+                .holders(&space.id())
+                .is_ok_and(|holders| holders.iter().any(|hub| hub.peer != self.node.id()))
     }
 
     /// Puts the holders first in a ticket. Pages and devices of release 0.1.0 need that, because they cannot ask for them.

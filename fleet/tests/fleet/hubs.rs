@@ -318,3 +318,25 @@ fn wrong_settings_and_the_ticket_of_another_space_are_refused() {
     assert!(matches!(other.wait(Fleet::add(other.node(), &ticket, none())), Err(Error::Invalid(_))));
     assert!(!other.has(&board.id()), "the invitation is not used up");
 }
+
+/// Regression: the empty store that replaces a damaged one counted as whole, so the gateway reported its rows as missing.
+#[test]
+fn a_copy_that_was_damaged_answers_only_after_data_has_returned() {
+    let mut hubs = Hubs::new(2, &[4, 4], quick());
+    let id = hubs[0].create("board");
+    wait_for("the row", || hubs[1].rows(&id).len() == 1);
+    for hub in &mut hubs.0 {
+        hub.wait(hub.node().close()).expect("it closes");
+        hub.kill();
+    }
+    std::fs::write(hubs[1].data().join(format!("spaces/{id}.redb")), "no store").expect("it is written");
+    let has_data = |hub: &Hub| hub.fleet().has_data(&hub.node().space_by_id(&id).expect("a copy"));
+    for _ in 0..2 {
+        hubs.0[1].kill();
+        hubs.0[1].start();
+        assert!(!has_data(&hubs[1]));
+    }
+    hubs.0[0].start();
+    wait_for("the data", || has_data(&hubs[1]));
+    assert_eq!(hubs[1].rows(&id).len(), 1);
+}
