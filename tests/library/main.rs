@@ -24,6 +24,7 @@ mod held;
 mod joining;
 mod kinds;
 mod leaving;
+mod long_times;
 mod merging;
 mod names;
 mod overlapping;
