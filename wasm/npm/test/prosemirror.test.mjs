@@ -7,7 +7,7 @@ import { joinBackward, lift, setBlockType, splitBlock, toggleMark, wrapIn } from
 import { Schema } from "prosemirror-model";
 import { schema as basic } from "prosemirror-schema-basic";
 import { addListNodes } from "prosemirror-schema-list";
-import { EditorState, TextSelection } from "prosemirror-state";
+import { EditorState, Plugin, TextSelection } from "prosemirror-state";
 import { open, text } from "rejoin";
 import { prosemirror } from "rejoin/prosemirror";
 
@@ -26,9 +26,9 @@ async function newText(t) {
   return (await db.create({ body: text() })).body;
 }
 
-async function viewOf(body, schema) {
+async function viewOf(body, schema, others = []) {
   const plugin = prosemirror(body);
-  const view = { dom: new EventTarget(), state: EditorState.create({ schema, plugins: [plugin] }) };
+  const view = { dom: new EventTarget(), state: EditorState.create({ schema, plugins: [plugin, ...others] }) };
   const binding = plugin.spec.view(view);
   view.dispatch = (tr) => {
     const before = view.state;
@@ -63,6 +63,77 @@ test("an object whose URL could run a script shows as a placeholder", async (t) 
   const body = await newText(t);
   for (const src of ["javascript:alert(1)", 7, "dot.png"]) await body.embed(body.length, { type: "image", src });
   assert.equal((await viewOf(body, basic)).state.doc.toString(), 'doc(paragraph("\ufffc\ufffc", image))');
+});
+
+// Regression: the images shared a transaction with all other marks. It failed, and left placeholders in a plain text.
+test("a paste keeps its formats and all images that are not too large", async (t) => {
+  const reported = t.mock.method(globalThis, "reportError", () => {});
+  const body = await newText(t);
+  const view = await viewOf(body, basic);
+  const images = [300, 201, 202, 203, 400, 204, 205, 206].map((kB) => basic.node("image", { src: "data:image/png;base64,".padEnd(kB * 1000, "A") }));
+  view.dispatch(view.state.tr.replaceWith(0, 2, [basic.node("paragraph", null, images), basic.node("heading", null, basic.text("Trip"))]));
+  await tick();
+  for (const { state } of [view, await viewOf(body, basic)]) {
+    assert.equal(state.doc.lastChild.toString(), 'heading("Trip")');
+    assert.deepEqual(state.doc.firstChild.children.map(({ attrs }) => attrs.src?.length / 1000), [201, 202, 203, 204, 205, 206]);
+  }
+  assert.equal(reported.mock.callCount(), 1);
+});
+
+/** Moves the block at `index` to the end, as dragging it does. */
+function moveDown({ doc, tr }, index) {
+  const [from, block] = [doc.resolve(0).posAtIndex(index), doc.child(index)];
+  return tr.insert(doc.content.size, block).delete(from, from + block.nodeSize);
+}
+
+// Regression: all paragraphs on the way were rewritten, so concurrent edits landed in their neighbours.
+test("moving a paragraph keeps concurrent edits of the others", async (t) => {
+  const body = await newText(t);
+  await body.set("Milk\nBrread\nCofee\n");
+  const [ada, bo] = [await viewOf(body, basic), await viewOf(body, basic)];
+  ada.dispatch(moveDown(ada.state, 0));
+  bo.dispatch(bo.state.tr.insertText("f", 17).delete(8, 9));
+  await tick();
+  assert.equal(body.value, "Bread\nCoffee\nMilk\n");
+  assert.ok(ada.state.doc.eq(bo.state.doc));
+});
+
+// Regression: the text between two edits was deleted and inserted again, without the marks that the schema lacks.
+test("the text between two edits of one update keeps its comment", async (t) => {
+  const addsLine = new Plugin({ appendTransaction: (_, __, { doc, tr }) => (doc.textContent.startsWith("!") ? tr.split(doc.content.size - 1) : null) });
+  for (const [old, edit, now] of [
+    ["cat and cat\n", ({ tr }) => tr.insertText("dog", 9, 12).insertText("dog", 1, 4), "dog and dog\n"],
+    ["😀 and 😀\n", ({ tr }) => tr.insertText("\ude01", 2, 3).insertText("\ude01", 9, 10), "😁 and 😁\n"],
+    ["\n\nand\n\n", (state) => moveDown(state, 0), "\nand\n\n\n"],
+    ["cat\nand\ndog\n", ({ tr }) => tr.insertText("!", 1), "!cat\nand\ndog\n\n"],
+  ]) {
+    const body = await newText(t);
+    await body.set(old);
+    await body.mark(old.indexOf("and"), old.indexOf("and") + 3, "comment:x");
+    const view = await viewOf(body, basic, [addsLine]);
+    view.dispatch(edit(view.state));
+    assert.equal(body.value, now);
+    assert.deepEqual(body.spans().filter(({ marks }) => marks["comment:x"]).map(({ text }) => text), ["and"], now);
+  }
+});
+
+test("a transaction of many steps writes only the letters that they replace", async (t) => {
+  const roll = random(Number(process.env.REJOIN_SEED ?? 1));
+  for (let round = 0; round < 50; round += 1) {
+    const [body, old] = [await newText(t), "abcdefg\nhijklmn\n\nopqrst\nuvwxyz\n"];
+    await body.set(old);
+    const [view, observer] = [await viewOf(body, basic), body.editor()];
+    const { tr } = view.state;
+    for (let steps = 2 + roll(6); steps > 0; steps -= 1) {
+      const at = roll(tr.doc.content.size + 1);
+      const { from, to } = TextSelection.between(tr.doc.resolve(at), tr.doc.resolve(Math.min(tr.doc.content.size, at + roll(5))));
+      if (roll(3) === 0) tr.split(from);
+      else tr.insertText("123".slice(roll(4)), from, to);
+    }
+    view.dispatch(tr);
+    assert.equal(body.value, textOf(flatten(tr.doc.children, new Vocabulary(basic))));
+    for (const [, , insert] of observer.catchUp().edits) assert.doesNotMatch(insert, /[a-z]/);
+  }
 });
 
 /** Makes a random edit, in the view or directly in the text. */

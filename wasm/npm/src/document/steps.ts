@@ -100,7 +100,7 @@ export function place(at: number, steps: Iterable<Step>, after = false): number 
 }
 
 /** Whether a position lies inside a surrogate pair. */
-function isWithin(text: string, at: number): boolean {
+export function isWithin(text: string, at: number): boolean {
   const [before, after] = [text.charCodeAt(at - 1), text.charCodeAt(at)];
   return before >= 0xd800 && before < 0xdc00 && after >= 0xdc00 && after < 0xe000;
 }

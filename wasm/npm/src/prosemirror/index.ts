@@ -9,6 +9,7 @@ import { joinHalves } from "../editors/halves.js";
 import { Pause } from "../editors/pause.js";
 import type { Text, TextEdit, TextEditor } from "../text/text.js";
 import { lengthOf, offsetAt, positionAt } from "./flat.js";
+import { takeReplaced, trackReplaced } from "./replaced.js";
 import { show } from "./show.js";
 import { Vocabulary } from "./vocabulary.js";
 import { write } from "./write.js";
@@ -84,10 +85,11 @@ class Binding implements PluginView {
   update({ state: { doc, selection } }: EditorView, before: EditorState): void {
     this.#moved();
     const old = this.#doc;
+    const replaced = takeReplaced(old, doc);
     if (doc === before.doc || doc === old) return;
     this.#doc = undefined;
     try {
-      if (old !== undefined) write(this.#editor, this.#vocabulary, old, doc, selection.head);
+      if (old !== undefined) write(this.#editor, this.#vocabulary, old, doc, selection.head, replaced);
       this.#doc = old && doc;
     } catch (error) {
       reportError(error);
@@ -150,7 +152,11 @@ export function prosemirror(text: Text, { user }: { readonly user?: User } = {})
     key,
     state: {
       init: () => DecorationSet.empty,
-      apply: (tr, carets) => (tr.getMeta(key) as DecorationSet | undefined) ?? carets.map(tr.mapping, tr.doc),
+      apply: (tr, carets) => {
+        const shown = tr.getMeta(key) as DecorationSet | undefined;
+        if (shown === undefined && tr.docChanged) trackReplaced(tr);
+        return shown ?? carets.map(tr.mapping, tr.doc);
+      },
     },
     props: { decorations: (state) => key.getState(state) },
     view: (view) => new Binding(view, key, left, text, user),
