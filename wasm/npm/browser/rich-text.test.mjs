@@ -1,4 +1,4 @@
-// ProseMirror and TipTap on a native text. The devices are simulated in one page.
+// Editors on a native text, mostly ProseMirror and TipTap. The devices are simulated in one page.
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
@@ -176,4 +176,19 @@ async function editByChance(seed) {
 test("400 random commands in two editors converge across partitions", async (t) => {
   const page = await start(t, "tiptap", "tiptap");
   assert.equal(await page.evaluate(editByChance, Number(process.env.REJOIN_SEED ?? 1)), "equal");
+});
+
+// Regression: each of the steps copied the whole text, which blocked both pages for seconds.
+test("indenting 8,000 lines in CodeMirror reaches the other editor, whose caret stays with its letter", async (t) => {
+  const page = await start(t, "codemirror", "codemirror");
+  const [texts, caret] = await page.evaluate(async () => {
+    await boards[0].body.set("let x = 1;\n".repeat(8000));
+    await settle();
+    all[1].select(11 * 5000 + 4);
+    all[0].view.dispatch({ changes: Array.from({ length: 8000 }, (_, line) => ({ from: 11 * line, insert: "  " })) });
+    await settle();
+    return [all.map((widget) => widget.text()), all[1].caret()];
+  });
+  for (const text of texts) assert.ok(text === "  let x = 1;\n".repeat(8000));
+  assert.equal(caret, 13 * 5000 + 6);
 });

@@ -38,6 +38,14 @@ function decorate(carets: readonly Caret[]): DecorationSet {
   return Decoration.set(ranges, true);
 }
 
+/** Joins steps into one change set. It joins halves, because adding one step at a time takes quadratic time. */
+function compose(steps: readonly Step[], length: number): ChangeSet {
+  if (steps.length <= 1) return ChangeSet.of(steps.map(([from, remove, insert]) => ({ from, to: from + remove, insert })), length);
+  const half = steps.length >> 1;
+  const first = compose(steps.slice(0, half), length);
+  return first.compose(compose(steps.slice(half), first.newLength));
+}
+
 class Binding implements PluginValue {
   decorations = Decoration.none;
   readonly #text: PlainText;
@@ -111,10 +119,7 @@ class Binding implements PluginValue {
     const last = steps.at(-1);
     if (last === undefined && !(this.#haveCaretsMoved && this.#carets !== undefined)) return;
     [this.#late, this.#haveCaretsMoved] = [[], false];
-    let changes = ChangeSet.empty(this.view.state.doc.length);
-    for (const [from, remove, insert] of steps) {
-      changes = changes.compose(ChangeSet.of({ from, to: from + remove, insert }, changes.newLength));
-    }
+    const changes = compose(steps, this.view.state.doc.length);
     // The text keeps the undo history, not the editor.
     const annotations = [ofText.of(true), Transaction.addToHistory.of(false), Transaction.remote.of(true)];
     const caret = movesCaret && last !== undefined ? { selection: { anchor: last[0] + last[2].length }, scrollIntoView: true } : {};

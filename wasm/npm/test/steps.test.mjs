@@ -27,6 +27,20 @@ test("concurrent steps give one text in both orders, and can be inverted", () =>
   }
 });
 
+test("many steps in any order give the text that slicing gives", () => {
+  for (let seed = 1; seed <= 200; seed += 1) {
+    const [roll, steps, first] = [random(seed), [], "some text to begin with"];
+    let text = first;
+    for (let left = roll(60); left > 0; left -= 1) {
+      const [at, remove, insert] = someEdit(roll, text);
+      steps.push([at, remove, insert]);
+      text = text.slice(0, at) + insert + text.slice(at + remove);
+    }
+    assert.equal(apply(first, steps), text, `seed ${seed}`);
+    assert.equal(apply(text, inverse(first, steps)), first, `seed ${seed}`);
+  }
+});
+
 test("text inserted inside a concurrently removed range stays", () => {
   assert.deepEqual(cross([[0, 0, "ours"]], [[0, 0, "theirs "]]), [[[7, 0, "ours"]], [[0, 0, "theirs "]]]);
   const [ours, theirs] = cross([[1, 3, "X"]], [[2, 1, "new"]]);

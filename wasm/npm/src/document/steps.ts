@@ -64,29 +64,63 @@ export function cross(ours: Iterable<Step>, theirs: Iterable<Step>): [ours: Step
 }
 
 function crossOne(mine: readonly Step[], other: Step): [mine: Step[], other: Step[]] {
-  const [step, ...rest] = mine;
+  const step = mine[0];
   if (step === undefined) return [[], [other]];
   const after = behind(step, other, false);
   const past = behind(other, step, true);
-  const [more, last] = cross(rest, past);
+  if (mine.length === 1) return [after, past];
+  const [more, last] = cross(mine.slice(1), past);
   return [[...after, ...more], last];
+}
+
+/** A text as pieces on both sides of the last edit. A string would be copied whole for each step. */
+class GapBuffer {
+  readonly #before: string[] = [];
+  /** The nearest piece is the last. */
+  readonly #after: string[];
+  #gap = 0;
+
+  constructor(text: string) {
+    this.#after = [text];
+  }
+
+  /** Applies a step, and returns the text that it removes. */
+  splice([at, remove, insert]: Step): string {
+    this.#seek(at);
+    const kept = this.#before.length;
+    this.#seek(at + remove);
+    const removed = this.#before.splice(kept, Infinity, insert).join("");
+    this.#gap += insert.length - removed.length;
+    return removed;
+  }
+
+  toString(): string {
+    this.#seek(Infinity);
+    return this.#before.reduce((text, piece) => text + piece, "");
+  }
+
+  #seek(to: number): void {
+    for (let piece; this.#gap > to && (piece = this.#before.pop()) !== undefined; this.#gap -= piece.length) this.#after.push(piece);
+    for (let piece; this.#gap < to && (piece = this.#after.pop()) !== undefined; ) {
+      const head = piece.slice(0, to - this.#gap);
+      this.#before.push(head);
+      this.#gap += head.length;
+      if (head.length < piece.length) return void this.#after.push(piece.slice(head.length));
+    }
+  }
 }
 
 /** Applies steps to a text. */
 export function apply(text: string, steps: Iterable<Step>): string {
-  for (const [at, remove, insert] of steps) text = text.slice(0, at) + insert + text.slice(at + remove);
-  return text;
+  const buffer = new GapBuffer(text);
+  for (const step of steps) buffer.splice(step);
+  return buffer.toString();
 }
 
 /** Returns the steps that undo `steps`. */
 export function inverse(text: string, steps: Iterable<Step>): Step[] {
-  const back: Step[] = [];
-  for (const step of steps) {
-    const [at, remove, insert] = step;
-    back.unshift([at, insert.length, text.slice(at, at + remove)]);
-    text = apply(text, [step]);
-  }
-  return back;
+  const buffer = new GapBuffer(text);
+  return Array.from(steps, (step): Step => [step[0], step[2].length, buffer.splice(step)]).reverse();
 }
 
 /** Maps a position through steps. With `after`, it moves behind text that is inserted exactly there. */
