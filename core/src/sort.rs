@@ -22,6 +22,18 @@ pub(crate) fn by<T>(items: &mut [T], compare: impl Fn(&T, &T) -> Ordering) {
     }
 }
 
+/// Adds items to a sorted list, after the equal ones. A few items need only a binary search each.
+pub(crate) fn insert<T>(sorted: &mut Vec<T>, mut items: Vec<T>, compare: impl Fn(&T, &T) -> Ordering) {
+    const FEW: usize = 16;
+    if items.len() > FEW {
+        sorted.append(&mut items);
+        return by(sorted, compare);
+    }
+    for item in items {
+        sorted.insert(sorted.partition_point(|other| compare(other, &item).is_le()), item);
+    }
+}
+
 /// For each position in the result, the position that its item has now.
 fn sources(len: usize, compare: &dyn Fn(usize, usize) -> Ordering) -> Vec<usize> {
     let mut sources: Vec<usize> = (0..len).collect();
@@ -52,6 +64,16 @@ mod tests {
             by_key(&mut own, |item| item % 8);
             standard.sort_by_key(|item| item % 8);
             own == standard
+        }
+
+        fn insertion_agrees_with_the_standard_stable_sort(sorted: Vec<u8>, items: Vec<u8>) -> bool {
+            [&items[..items.len().min(3)], &items].into_iter().all(|items| {
+                let (mut own, mut standard) = (sorted.clone(), [&sorted, items].concat());
+                own.sort_by_key(|item| item % 8);
+                insert(&mut own, items.to_vec(), |one, other| (one % 8).cmp(&(other % 8)));
+                standard.sort_by_key(|item| item % 8);
+                own == standard
+            })
         }
     }
 }

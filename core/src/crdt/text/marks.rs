@@ -186,19 +186,23 @@ impl Marks {
     /// Replaces the marks of some rows, which are sorted.
     pub(super) fn set(&mut self, rows: &[(RowKey, Vec<Payload>)]) {
         let Self { all, edges, .. } = self;
-        for (_, mark) in all.extract_if(.., |(key, _)| rows.binary_search_by(|row| row.0.cmp(key)).is_ok()) {
+        let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return };
+        let near = all.partition_point(|it| it.0 < first.0)..all.partition_point(|it| it.0 <= last.0);
+        for (_, mark) in all.extract_if(near, |(key, _)| rows.binary_search_by(|row| row.0.cmp(key)).is_ok())
+        {
             for edge in &mark.edges {
                 edges.remove(edges.binary_search(edge).expect("each edge is listed"));
             }
         }
+        let (mut marks, mut anchors) = (Vec::new(), Vec::new());
         for (key, payloads) in rows {
             for mark in payloads.iter().filter_map(|payload| Mark::decode(payload)) {
-                edges.extend(mark.edges.clone());
-                all.push((key.clone(), mark));
+                anchors.extend(mark.edges.clone());
+                marks.push((key.clone(), mark));
             }
         }
-        all.sort_by(|one, other| one.0.cmp(&other.0));
-        edges.sort();
+        sort::insert(all, marks, |one, other| one.0.cmp(&other.0));
+        sort::insert(edges, anchors, TextAnchor::cmp);
     }
 
     /// Narrows a gap in which anchors of deleted letters lie. New letters then join only the marks that grow.
