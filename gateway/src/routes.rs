@@ -113,8 +113,8 @@ pub(crate) struct Names {
 impl Route {
     pub(crate) fn find(method: &Method, path: &str) -> Result<&'static Self, Problem> {
         let fitting = || ROUTES.iter().filter(|route| route.fits(path));
-        fitting().find(|route| route.method == method).ok_or_else(|| {
-            match fitting().map(|route| route.method).collect::<Vec<_>>().join(", ") {
+        fitting().find(|route| route.methods().any(|own| own == method)).ok_or_else(|| {
+            match fitting().flat_map(Self::methods).collect::<Vec<_>>().join(", ") {
                 none if none.is_empty() => {
                     let words = "/v1/openapi.json lists the routes; write a slash in a path or key as %2F";
                     Problem::new(Kind::NoSuchRoute, words)
@@ -124,6 +124,11 @@ impl Route {
                 }
             }
         })
+    }
+
+    /// Monitors often check the public routes with HEAD.
+    fn methods(&self) -> impl Iterator<Item = &'static str> {
+        std::iter::once(self.method).chain(self.needs.is_none().then_some("HEAD"))
     }
 
     fn fits(&self, path: &str) -> bool {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{CONTENT_TYPE, HOST};
+use hyper::header::{ALLOW, CONTENT_TYPE, HOST};
 use hyper::service::service_fn;
 use hyper::{HeaderMap, Method, Request, Response, Uri, client, server};
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -82,12 +82,13 @@ async fn answer(
     near: bool,
     request: Request<Incoming>,
 ) -> Result<Response<Full<Bytes>>, hyper::http::Error> {
-    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    // A load balancer's health check may name no host. A browser always names one.
+    let host = request.headers().get(HOST).map_or("localhost", |host| host.to_str().unwrap_or_default());
     let Page { status, kind, text } = if near && !is_here(host) {
         // Block DNS rebinding: a foreign web page whose name resolves to this machine.
         Page::plain(403, format!("{host} is not this machine\n"))
-    } else if request.method() != Method::GET {
-        Page::plain(405, "only GET is supported\n".to_owned())
+    } else if ![Method::GET, Method::HEAD].contains(request.method()) {
+        Page::plain(405, "only GET and HEAD are supported\n".to_owned())
     } else {
         let path = request.uri().path().to_owned();
         let made = tokio::task::spawn_blocking(move || page(&path)).await;
@@ -97,7 +98,11 @@ async fn answer(
             Err(_) => Page::plain(500, "internal error\n".to_owned()),
         }
     };
-    Response::builder().status(status).header(CONTENT_TYPE, kind).body(Full::from(text))
+    Response::builder()
+        .status(status)
+        .header(CONTENT_TYPE, kind)
+        .header(ALLOW, "GET, HEAD")
+        .body(Full::from(text))
 }
 
 /// Whether a `Host` header names this machine without using DNS.

@@ -25,7 +25,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::{Layer, Registry};
 
-use crate::failure::Failure;
+use crate::failure::{Failure, talk};
 pub(crate) use identity::name;
 pub(crate) use logs::Format;
 use logs::Logs;
@@ -44,7 +44,8 @@ const START: &str = "process_start_time_seconds";
 pub(crate) fn begin(log: Option<Format>) -> Result<Option<Exporter>, Failure> {
     let mut layers: Vec<Box<dyn Layer<Registry> + Send + Sync>> = Vec::new();
     if let Some(format) = log {
-        layers.push(Logs(format).with_filter(levels()?).boxed());
+        let levels = levels(&std::env::var(LEVELS).unwrap_or_default())?;
+        layers.push(Logs(format).with_filter(levels).boxed());
     }
     let exporter = Exporter::from_environment();
     if let Some(exporter) = &exporter {
@@ -58,15 +59,21 @@ pub(crate) fn begin(log: Option<Format>) -> Result<Option<Exporter>, Failure> {
     Ok(exporter)
 }
 
-fn levels() -> Result<Targets, Failure> {
-    match std::env::var(LEVELS) {
-        Ok(levels) => levels.parse().map_err(|error| Failure::usage(format!("{LEVELS}={levels}: {error}"))),
-        // openraft reports each heartbeat that fails as an error.
-        Err(_) => Ok(Targets::new()
-            .with_default(LevelFilter::INFO)
-            .with_target(TARGET, LevelFilter::DEBUG)
-            .with_target("openraft", LevelFilter::OFF)),
+fn levels(setting: &str) -> Result<Targets, Failure> {
+    // openraft reports each heartbeat that fails as an error. A later entry overrides this one.
+    const QUIET: &str = "openraft=off";
+    let entries: Vec<&str> = setting.split(',').map(str::trim).filter(|entry| !entry.is_empty()).collect();
+    for entry in &entries {
+        if !entry.contains('=') && !entry.starts_with("rejoin") && entry.parse::<LevelFilter>().is_err() {
+            talk(&format!(
+                "`{entry}` in {LEVELS} is read as a module: the levels are off, error, warn, info, debug and trace"
+            ));
+        }
     }
+    let entries = if entries.is_empty() { format!("info,{TARGET}=debug") } else { entries.join(",") };
+    format!("{QUIET},{entries}")
+        .parse()
+        .map_err(|error| Failure::usage(format!("{LEVELS}={setting}: {error}")))
 }
 
 /// Answers `/metrics`, `/healthz` and `/readyz` for a node.
@@ -109,5 +116,29 @@ impl Endpoint {
             _ => None,
         };
         self.server.serve(answer).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tracing::Level;
+
+    use super::*;
+
+    /// Regression: an empty entry meant `error`, a space hid an entry, and `warn` added an error for each lost heartbeat.
+    #[test]
+    fn levels_ignore_blanks_and_keep_openraft_quiet() {
+        for (setting, target, level, is_logged) in [
+            ("", "rejoin_net", Level::INFO, true),
+            ("", TARGET, Level::DEBUG, true),
+            ("info,", "rejoin_net", Level::INFO, true),
+            ("warn, rejoin_net=debug", "rejoin_net", Level::DEBUG, true),
+            ("warn, rejoin_net=debug", "rejoin_fleet", Level::INFO, false),
+            ("warn", "openraft::core", Level::ERROR, false),
+            ("warn,openraft=info", "openraft::core", Level::INFO, true),
+        ] {
+            let enables = levels(setting).ok().map(|levels| levels.would_enable(target, &level));
+            assert_eq!(enables, Some(is_logged), "{setting:?} for {target}");
+        }
     }
 }

@@ -23,9 +23,13 @@ fn two(settings: &[(&str, &str)], more: &[&str]) -> [(Home, Serving); 2] {
 
 /// Returns the HTTP status and body of a page.
 pub(crate) fn get(address: &str, path: &str, host: &str) -> (u16, String) {
+    exchange(address, &format!("GET {path} HTTP/1.1\r\nHost: {host}"))
+}
+
+pub(crate) fn exchange(address: &str, head: &str) -> (u16, String) {
     let mut stream = TcpStream::connect(address).expect("it listens");
     stream.set_read_timeout(Some(PATIENCE)).expect("a time");
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n").expect("it reads");
+    write!(stream, "{head}\r\n\r\n").expect("it reads");
     let mut answer = String::new();
     stream.read_to_string(&mut answer).expect("it answers, and closes");
     let (head, text) = answer.split_once("\r\n\r\n").expect("a head");
@@ -77,6 +81,28 @@ fn metrics_report_the_sync_status() {
     assert_eq!(value(&now, "rejoin_peers_missing"), Some(1.0), "{now}");
     serving.stop();
     drop(away);
+}
+
+/// Regression: HEAD got 405, and a request without a host got 403. So monitors took a healthy node for a broken one.
+#[test]
+fn health_checks_work_with_head_and_without_a_host() {
+    let home = Home::with_space("board");
+    let serving = home.serve(&["--metrics", "127.0.0.1:0"]);
+    let address = endpoint(&serving);
+    assert_eq!(exchange(&address, "HEAD /readyz HTTP/1.1\r\nHost: localhost"), (200, String::new()));
+    assert_eq!(exchange(&address, "GET /healthz HTTP/1.0"), (200, "ok\n".to_owned()));
+    assert_eq!(exchange(&address, "HEAD /healthz HTTP/1.1\r\nHost: bücher.example").0, 403);
+    assert_eq!(exchange(&address, "POST /healthz HTTP/1.0").0, 405);
+    serving.stop();
+}
+
+/// Regression: `warning` turned all logs off, without a word.
+#[test]
+fn a_misspelt_log_level_is_reported() {
+    let home = Home::with_space("board");
+    let serving = home.serve_in(&[("REJOIN_LOG", "warning")], &["--log", "text"]);
+    serving.process.signal("TERM");
+    serving.process.finish().noted("`warning` in REJOIN_LOG");
 }
 
 fn now_in_seconds() -> f64 {

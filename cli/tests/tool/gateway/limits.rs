@@ -42,6 +42,16 @@ fn a_full_gateway_says_so_and_recovers() {
     });
 }
 
+/// Regression: monitors that check with HEAD got 405.
+#[test]
+fn only_public_routes_answer_head() {
+    let Hub { client, .. } = &Hub::open();
+    for (path, status) in [("/healthz", 200), ("/readyz", 200), ("/v1/spaces", 405)] {
+        let answer = crate::observe::exchange(&client.address, &format!("HEAD {path} HTTP/1.0"));
+        assert_eq!(answer, (status, String::new()), "{path}");
+    }
+}
+
 /// All of them wait for the same ten seconds.
 #[test]
 fn slow_clients_are_disconnected_and_delay_no_other() {
