@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { setImmediate as tick } from "node:timers/promises";
 
 import { joinBackward, lift, setBlockType, splitBlock, toggleMark, wrapIn } from "@tiptap/pm/commands";
+import { history, undo } from "@tiptap/pm/history";
 import { Schema } from "prosemirror-model";
 import { schema as basic } from "prosemirror-schema-basic";
 import { addListNodes } from "prosemirror-schema-list";
@@ -133,6 +134,28 @@ test("a transaction of many steps writes only the letters that they replace", as
     view.dispatch(tr);
     assert.equal(body.value, textOf(flatten(tr.doc.children, new Vocabulary(basic))));
     for (const [, , insert] of observer.catchUp().edits) assert.doesNotMatch(insert, /[a-z]/);
+  }
+});
+
+// Regression: all blocks between the first and the last difference were replaced, and the history lost the edits in them.
+test("undo works after remote changes above and below the user's edit", async (t) => {
+  const lines = Array.from({ length: 300 }, (_, line) => `cat ${line}\n`).join("");
+  for (const remote of [
+    (body) => [body.mark(0, 3, "bold"), body.push("More\n")],
+    (body) => [0, 6, body.length - 1].map((at) => body.setBlock(at, { type: "paragraph", within: ["bullet"] })),
+    (body) => body.set(`Title\n${body.value.replaceAll("cat", "dog")}`),
+    (body) => body.set(`Title\n${body.value.replaceAll("cat", "dog").replace("End\n", "")}`),
+  ]) {
+    const body = await newText(t);
+    await body.set(`${lines}Mine\ncat\nEnd\n`);
+    const view = await viewOf(body, schemaOf("block+"), [history()]);
+    view.dispatch(view.state.tr.insertText("!", view.state.doc.content.size - 13));
+    remote(body);
+    await tick();
+    const merged = body.value;
+    assert.match(merged, /Mi!ne/);
+    undo(view.state, view.dispatch);
+    assert.ok(body.value === merged.replace("!", ""), String(remote));
   }
 });
 

@@ -15,13 +15,15 @@ import { sameEnds } from "./write.js";
 /** More edits than this are not replayed one by one. */
 const REPLAYED = 200;
 
+const size = (nodes: readonly Node[]): number => nodes.reduce((all, node) => all + node.nodeSize, 0);
+
 /** The document of `tr` shows the text before the changes, and `editor` has caught up with them. */
 export function show(tr: Transaction, editor: TextEditor, vocabulary: Vocabulary, { edits, marks }: TextChanges): void {
   const length = edits.reduce((all, [, remove, insert]) => all - remove + insert.length, lengthOf(tr.doc));
   // Blocks that only the schema requires are not in the text.
   const [head, tail] = marks || length > editor.length + 1 ? [[], []] : untouched(tr.doc, edits);
-  const sum = (nodes: readonly Node[], size: (node: Node) => number): number => nodes.reduce((all, node) => all + size(node), 0);
-  const wanted = build(editor.spans(sum(head, lengthOf), tail.length === 0 ? editor.length : length - sum(tail, lengthOf)), vocabulary);
+  const sum = (nodes: readonly Node[]): number => nodes.reduce((all, node) => all + lengthOf(node), 0);
+  const wanted = build(editor.spans(sum(head), tail.length === 0 ? editor.length : length - sum(tail)), vocabulary);
   const doc = tr.doc.copy(fit([...head, ...wanted, ...tail], vocabulary));
   try {
     if (edits.length <= REPLAYED) edits.every((edit) => replay(tr, edit));
@@ -31,7 +33,6 @@ export function show(tr: Transaction, editor: TextEditor, vocabulary: Vocabulary
   }
   if (tr.doc.eq(doc)) return;
   const [before, after] = sameEnds(tr.doc.children, doc.children);
-  const size = (nodes: readonly Node[]): number => sum(nodes, (node) => node.nodeSize);
   const kept = tr.doc.children;
   tr.replaceWith(size(kept.slice(0, before)), size(kept.slice(0, kept.length - after)), doc.children.slice(before, doc.childCount - after));
 }
@@ -66,13 +67,33 @@ function replay(tr: Transaction, [at, remove, insert]: TextEdit): boolean {
   return lengthOf(tr.doc) === length - remove + insert.length;
 }
 
+/** The indexes of a block whose text occurs once in each list. It is the middle one, because a block at an end may have moved. */
+function commonBlock(old: readonly Node[], now: readonly Node[]): [inOld: number, inNow: number] | undefined {
+  const byText = (blocks: readonly Node[]): Map<string, number> =>
+    blocks.reduce((all, { textContent }, index) => all.set(textContent, all.has(textContent) ? -1 : index), new Map<string, number>());
+  const others = byText(now);
+  const pairs = Array.from(byText(old), ([text, index]): [number, number] => [index, others.get(text) ?? -1]).filter((pair) => !pair.includes(-1));
+  return pairs[pairs.length >> 1];
+}
+
 /** Changes the content of `old`, which begins at `start`, to that of `now`. It goes backwards, so earlier positions stay valid. */
 function reconcile(tr: Transaction, start: number, old: Node, now: Node): void {
-  if (old.isTextblock) return reconcileInline(tr, start, old, now);
-  const [before, after] = sameEnds(old.children, now.children);
-  const [ours, theirs] = [old, now].map((node) => node.children.slice(before, node.childCount - after)) as [Node[], Node[]];
-  const from = old.children.slice(0, before).reduce((sum, node) => sum + node.nodeSize, start);
-  let end = ours.reduce((sum, node) => sum + node.nodeSize, from);
+  if (old.isTextblock) reconcileInline(tr, start, old, now);
+  else reconcileBlocks(tr, start, old.children, now.children);
+}
+
+function reconcileBlocks(tr: Transaction, start: number, old: readonly Node[], now: readonly Node[]): void {
+  const [before, after] = sameEnds(old, now);
+  const [ours, theirs] = [old, now].map((blocks) => blocks.slice(before, blocks.length - after)) as [Node[], Node[]];
+  const from = start + size(old.slice(0, before));
+  const common = ours.length + theirs.length > 2 ? commonBlock(ours, theirs) : undefined;
+  if (common !== undefined) {
+    const [own, other] = common;
+    reconcileBlocks(tr, from + size(ours.slice(0, own + 1)), ours.slice(own + 1), theirs.slice(other + 1));
+    reconcileBlocks(tr, from + size(ours.slice(0, own)), ours.slice(own, own + 1), theirs.slice(other, other + 1));
+    return reconcileBlocks(tr, from, ours.slice(0, own), theirs.slice(0, other));
+  }
+  let end = from + size(ours);
   if (ours.length !== theirs.length) return void tr.replaceWith(from, end, theirs);
   for (let index = ours.length - 1; index >= 0; index -= 1) {
     const [child, wanted] = [ours[index] as Node, theirs[index] as Node];
