@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { setImmediate as tick } from "node:timers/promises";
 
 import { joinBackward, lift, setBlockType, splitBlock, toggleMark, wrapIn } from "@tiptap/pm/commands";
-import { history, undo } from "@tiptap/pm/history";
+import { history, redo, undo } from "@tiptap/pm/history";
 import { Schema } from "prosemirror-model";
 import { schema as basic } from "prosemirror-schema-basic";
 import { addListNodes } from "prosemirror-schema-list";
@@ -156,6 +156,19 @@ test("undo works after remote changes above and below the user's edit", async (t
     assert.match(merged, /Mi!ne/);
     undo(view.state, view.dispatch);
     assert.ok(body.value === merged.replace("!", ""), String(remote));
+  }
+});
+
+// Regression: the history joined the keys into one range, and deleted everything in it.
+test("undo of typing keeps what another user has written inside it", async (t) => {
+  const body = await newText(t);
+  const view = await viewOf(body, basic, [history({ newGroupDelay: Infinity })]);
+  for (const letter of "hello world") view.dispatch(view.state.tr.insertText(letter));
+  await body.insert(6, "wide\nwild ");
+  await tick();
+  for (const [command, value] of [[undo, "wide\nwild \n"], [redo, "hello wide\nwild world\n"], [undo, "wide\nwild \n"]]) {
+    command(view.state, view.dispatch);
+    assert.equal(body.value, value);
   }
 });
 

@@ -143,13 +143,15 @@ class Binding implements PluginView {
 /**
  * Returns a plugin that binds a ProseMirror editor to a text, in both directions. It replaces the editor's content.
  *
- * With a user, the editor publishes its caret and shows those of other users. ProseMirror's `history()` reverts only local edits.
+ * With a user, the editor publishes its caret and shows those of other users. ProseMirror's `history()` records only local edits.
  */
 export function prosemirror(text: Text, { user }: { readonly user?: User } = {}): Plugin {
   const key = new PluginKey<DecorationSet>("rejoin");
   const left: Left = new Map();
   return new Plugin<DecorationSet>({
     key,
+    // Otherwise the history joins typed letters into one range. An undo would also delete what others have written inside it.
+    historyPreserveItems: true,
     state: {
       init: () => DecorationSet.empty,
       apply: (tr, carets) => {
