@@ -326,6 +326,14 @@ mod tests {
     }
 
     #[test]
+    fn a_newer_ticket_is_refused_with_its_version() {
+        let mut bytes = ticket().encode();
+        bytes[0] = VERSION + 1;
+        let text = format!("{SCHEME}{}", BASE32_NOPAD.encode(&bytes));
+        assert_eq!(text.parse::<Ticket>(), Err(TicketError::Newer(VERSION + 1)));
+    }
+
+    #[test]
     fn a_ticket_is_found_as_people_paste_it() {
         let text = ticket().to_string();
         let (start, end) = text.split_at(50);
