@@ -40,6 +40,8 @@ async fn parted() -> (Network, Vec<Space>, DeviceKey) {
     boards[1].counter("likes").add(100).await.expect("he does not know");
     show(&[&boards[2]], "Bo's", 101).await;
     boards[2].counter("likes").add(10).await.expect("kept");
+    // Cy sends nothing to Bo once the removal has arrived.
+    show(&[&boards[1]], "Bo's", 111).await;
     net.heal(0, 2);
     (net, boards, bo)
 }
