@@ -5,9 +5,12 @@
 
 use std::borrow::Cow;
 use std::ffi::OsStr;
-use std::fmt;
+use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
+use std::sync::mpsc;
+use std::time::{Duration, Instant};
+use std::{fmt, iter, thread};
 
 use crate::folders;
 
@@ -50,7 +53,7 @@ impl Line {
     /// Puts a text in the place of `{name}`; it may hold spaces.
     pub(crate) fn fill(mut self, name: &str, text: impl AsRef<OsStr>) -> Line {
         let name = format!("{{{name}}}");
-        for word in std::iter::once(&mut self.program).chain(&mut self.arguments) {
+        for word in iter::once(&mut self.program).chain(&mut self.arguments) {
             *word = word.replace(&name, &text.as_ref().to_string_lossy());
         }
         self
@@ -111,6 +114,26 @@ impl Line {
         Ok((output.status.success(), String::from_utf8_lossy(&text).into_owned()))
     }
 
+    /// Like [`Line::capture`], but for the standard output alone, which it also prints as it comes.
+    pub(crate) fn follow(&self, folder: &Path) -> Result<(bool, String), String> {
+        let failed = |error| format!("cannot run `{self}`: {error}");
+        let mut child = self.command(folder).stdout(Stdio::piped()).spawn().map_err(failed)?;
+        let output = BufReader::new(child.stdout.take().expect("it is piped"));
+        let (sender, lines) = mpsc::channel();
+        thread::spawn(move || {
+            for line in output.split(b'\n').map_while(Result::ok) {
+                let line = format!("{}\n", String::from_utf8_lossy(&line));
+                print!("{line}");
+                let _ = sender.send(line);
+            }
+        });
+        let passed = child.wait().map_err(failed)?.success();
+        // A failed test may leave a process behind, which keeps the pipe open.
+        let end = Instant::now() + Duration::from_secs(5);
+        let next = || lines.recv_timeout(end.checked_duration_since(Instant::now())?).ok();
+        Ok((passed, iter::from_fn(next).collect()))
+    }
+
     fn command(&self, folder: &Path) -> Command {
         let mut command = Command::new(&self.program);
         by_hand(&mut command);
@@ -168,6 +191,7 @@ mod tests {
     fn what_was_printed_is_captured() {
         let line = Line::parse("NAME=it sh -c").arguments(&["echo $NAME; echo too >&2; exit 3"]);
         assert_eq!(line.capture(Path::new(".")), Ok((false, "it\ntoo\n".to_owned())));
+        assert_eq!(line.follow(Path::new(".")), Ok((false, "it\n".to_owned())));
     }
 
     #[cfg(unix)]

@@ -14,6 +14,9 @@ use crate::{cache, files, folders, setup};
 /// Runs its arguments, and writes their CPU time to the file `$0`.
 const TIMED: &str = r#""$@" 2>&1; code=$?; LC_ALL=C; times > "$0"; exit $code"#;
 
+/// How many lines of a failed step are repeated at the end of the run.
+const REPEATED_LINES: usize = 40;
+
 struct Finished {
     name: &'static str,
     seconds: f64,
@@ -45,14 +48,18 @@ fn in_child(xtask: &Path, step: &Step, seed: u64) -> Result<f64, String> {
     let line = Line::parse(&format!("nice -n {niceness} sh -c")).arguments(&[TIMED]);
     let line =
         line.path(&times).path(xtask).arguments(&["step", step.name]).setting(steps::SEED, seed.to_string());
-    let passed = if step.lane.is_live() {
-        line.start(&folders::source())?.success()
+    let (passed, text) = if step.lane.is_live() {
+        line.follow(&folders::source())?
     } else {
-        let (passed, text) = line.capture(&folders::source())?;
-        println!("\n--- output of {}\n{text}", step.name);
-        passed
+        line.capture(&folders::source())
+            .inspect(|(_, text)| println!("\n--- output of {}\n{text}", step.name))?
     };
-    if passed { Ok(cpu_seconds(&files::read_text(&times)?)) } else { Err("its output is above".into()) }
+    if passed { Ok(cpu_seconds(&files::read_text(&times)?)) } else { Err(last_lines(&text)) }
+}
+
+fn last_lines(text: &str) -> String {
+    let lines: Vec<_> = text.lines().filter(|line| !line.is_empty() && !line.ends_with("... ok")).collect();
+    lines[lines.len().saturating_sub(REPEATED_LINES)..].join("\n")
 }
 
 /// Sums what the shell's `times` prints, such as `1m2.5s 0m0.1s`.
@@ -99,10 +106,13 @@ fn report(finished: &[Finished], steps: usize, seconds: f64) -> Result<(), Strin
     }
     let cpu: f64 = finished.iter().flat_map(|step| &step.outcome).sum();
     println!("whole run  {seconds:>7.0}  {cpu:>11.0}");
-    if let Some((name, why)) =
-        finished.iter().find_map(|step| Some((step.name, step.outcome.as_ref().err()?)))
-    {
-        return Err(format!("`{name}` failed: {why}. Repeat it with `cargo xtask test {name}`"));
+    let failure = |Finished { name, outcome, .. }: &Finished| {
+        let why = outcome.as_ref().err()?;
+        Some(format!("`{name}` failed with:\n{why}\nRepeat it with `cargo xtask test {name}`"))
+    };
+    let failures: Vec<_> = finished.iter().filter_map(failure).collect();
+    if !failures.is_empty() {
+        return Err(failures.join("\n\n"));
     }
     println!("all {steps} steps passed");
     Ok(())
@@ -137,6 +147,18 @@ mod tests {
             assert!(with_failure(name).0.unwrap_err().ends_with(&format!("`cargo xtask test {name}`")));
         }
         assert!(!with_failure("test").1.contains(&"workspace"));
+    }
+
+    /// Other lanes went on for minutes after a test had failed. A shortened log then lacked its message.
+    #[test]
+    fn the_run_ends_with_the_message_of_each_failure() {
+        let failed = |name| {
+            let text = format!("{}{name} broke\n{}", "noise\n".repeat(99), "test a ... ok\n".repeat(99));
+            Finished { name, seconds: 1.0, outcome: Err(last_lines(&text)) }
+        };
+        let end = report(&[failed("node"), failed("docs")], 2, 1.0).unwrap_err();
+        assert!(end.contains("node broke") && end.contains("docs broke"), "{end}");
+        assert_eq!(end.matches("noise").count(), 2 * (REPEATED_LINES - 1));
     }
 
     #[test]
