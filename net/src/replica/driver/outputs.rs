@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rejoin_core::engine::{Engine, Event, Output};
+use rejoin_core::members::Record;
 use rejoin_core::store::Commit;
 use tracing::{debug, warn};
 
@@ -11,7 +12,6 @@ use super::features;
 use super::gossip::Gossip;
 use super::streams::Streams;
 use crate::host::Instant;
-use crate::replica::state::membership::Closed;
 use crate::replica::state::{News, Shared};
 
 pub(super) struct Outputs {
@@ -23,15 +23,18 @@ pub(super) struct Outputs {
 
 impl Outputs {
     pub(super) fn drain(&mut self) {
-        self.send_membership();
+        self.present_invitation();
         // Streams whose peers do not read. They end after the outputs that the engine has already made for them.
         let mut stuck = Vec::new();
         loop {
-            let (commit, outputs) = self.poll();
-            let is_done = commit.is_none() && outputs.is_empty() && stuck.is_empty();
+            let (commit, records, outputs) = self.poll();
+            let is_done = commit.is_none() && records.is_empty() && outputs.is_empty() && stuck.is_empty();
             // The commit starts before the lock is needed again, because a large transaction may be holding it by now.
             if let Some(commit) = commit {
                 self.commits.begin(commit);
+            }
+            if !records.is_empty() {
+                self.streams.send_records(records, None);
             }
             features::follow(&mut self.streams, &outputs);
             if is_done {
@@ -65,7 +68,9 @@ impl Outputs {
     }
 
     /// Takes all outputs of the engine. It has one commit in flight at most.
-    fn poll(&self) -> (Option<Commit>, Vec<Output>) {
+    ///
+    /// It takes this device's new membership records under the same lock. A removal ends all streams, and must be sent first.
+    fn poll(&self) -> (Option<Commit>, Vec<Record>, Vec<Output>) {
         let (mut state, mut commit, mut others) = (self.shared.state(), None, Vec::new());
         while let Some(output) = state.engine.as_mut().and_then(Engine::poll_output) {
             match output {
@@ -73,15 +78,14 @@ impl Outputs {
                 other => others.push(other),
             }
         }
-        (commit, others)
+        let records = state.closed.as_mut().map(|closed| std::mem::take(&mut closed.fresh));
+        (commit, records.unwrap_or_default(), others)
     }
 
-    /// Sends membership records that were made here, and presents a new invitation.
-    fn send_membership(&mut self) {
-        let take =
-            |closed: &mut Closed| (std::mem::take(&mut closed.fresh), std::mem::take(&mut closed.invited));
-        let Some((fresh, invited)) = self.shared.state().closed.as_mut().map(take) else { return };
-        if invited {
+    fn present_invitation(&mut self) {
+        let is_new =
+            self.shared.state().closed.as_mut().is_some_and(|closed| std::mem::take(&mut closed.invited));
+        if is_new {
             // An invitation is presented at the start of a stream. Unfinished handshakes are about to do that.
             let passed = self.streams.gates.iter().filter(|(_, gate)| gate.has_passed());
             for session in passed.map(|(session, _)| *session).collect::<Vec<_>>() {
@@ -89,9 +93,6 @@ impl Outputs {
                 self.drain();
             }
             self.streams.contacts.ask_again();
-        }
-        if !fresh.is_empty() {
-            self.streams.send_records(fresh, None);
         }
     }
 
