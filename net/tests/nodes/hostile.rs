@@ -8,7 +8,7 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::support::{Node, PATIENCE, SPACE, Setup, equal, in_sync, online};
+use crate::support::{Node, PATIENCE, SPACE, Setup, equal, eventually, in_sync, online};
 use futures::io::{AsyncReadExt, AsyncWriteExt};
 use futures::{FutureExt, StreamExt};
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
@@ -480,8 +480,11 @@ async fn strangers_leave_room_for_known_peers() {
     victim.until("it has proven that it holds the space", |status| in_sync(status) == 1).await;
     known.close().await;
     victim.until("it is gone", |status| online(status) == 0).await;
+    let taken = || victim.network.capacity().borrow().connected;
+    eventually("its place is free", || taken() == 0).await;
 
     let _strangers = [Attacker::dial(&victim).await, Attacker::dial(&victim).await];
+    eventually("the strangers have both places", || taken() == 2).await;
     let late = Setup::new().peer(victim.address()).start().await;
     let known = again().start().await;
     equal(&[&victim, &known]).await;
