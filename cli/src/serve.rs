@@ -84,7 +84,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         () = socket.serve(&node) => {}
         _ = signals.received() => {}
     }
-    drop(socket);
+    socket.close().await;
     fleet.abort();
     agreeing.stop().await;
     node.close().await?;
@@ -170,11 +170,13 @@ pub(crate) async fn beside(
 ) -> Result<(), Failure> {
     let mut signals = signals()?;
     let mut socket = Socket::open(data)?;
-    tokio::select! {
+    let outcome = tokio::select! {
         outcome = work => outcome,
         () = socket.serve(node) => Ok(()),
         _ = signals.received() => Ok(()),
-    }
+    };
+    socket.close().await;
+    outcome
 }
 
 fn signals() -> Result<StopSignals, Failure> {

@@ -40,6 +40,10 @@ pub(crate) async fn ask(
              suspended"
         )));
     }
+    if streams == Ok(false) && !answers(data).await {
+        // The node has stopped meanwhile, and has not seen the request.
+        return Ok(None);
+    }
     if streams == Ok(false) && request.input.is_some() && matches!(request.arguments.command, Command::Doc(_))
     {
         // It would store the `-` as the text.
@@ -80,7 +84,7 @@ pub(crate) async fn ask(
 /// Sends an empty request, because a stopped node accepts a request and never answers. Returns whether the node streams.
 async fn greet(from_node: &mut (impl AsyncBufRead + Unpin), to_node: &mut (impl AsyncWrite + Unpin)) -> bool {
     let mut line = String::new();
-    // If the node has gone, the real request reports it.
+    // The caller checks whether the node has gone.
     if write(to_node, &Question { stream: true, ..Question::default() }).await.is_ok() {
         let _ = from_node.read_line(&mut line).await;
     }

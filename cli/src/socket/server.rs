@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use rejoin::Node;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, ReadHalf, WriteHalf};
-use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinSet, block_in_place};
 
 use super::NAME;
@@ -22,6 +22,8 @@ use crate::request::Request;
 
 /// Lines that wait for a slow client. Beyond them the command waits too.
 const LINES: usize = 4;
+/// How long a stopping node waits for the commands that have begun.
+const GRACE: Duration = Duration::from_secs(5);
 
 type FromClient = BufReader<ReadHalf<Accepted>>;
 
@@ -29,6 +31,8 @@ type FromClient = BufReader<ReadHalf<Accepted>>;
 pub(crate) struct Socket {
     listener: Listener,
     place: PathBuf,
+    /// Has a receiver for each client that is owed an answer.
+    owed: watch::Sender<()>,
 }
 
 impl Socket {
@@ -40,7 +44,7 @@ impl Socket {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(cannot(error)),
             _ => {}
         }
-        Ok(Self { listener: Listener::open(data).map_err(cannot)?, place })
+        Ok(Self { listener: Listener::open(data).map_err(cannot)?, place, owed: watch::Sender::new(()) })
     }
 
     /// Answers clients until it is cancelled.
@@ -48,8 +52,8 @@ impl Socket {
         loop {
             match self.listener.accept().await {
                 Ok(stream) => {
-                    let node = node.clone();
-                    tokio::spawn(async move { converse(&node, stream).await });
+                    let (node, owed, claim) = (node.clone(), self.owed.clone(), self.owed.subscribe());
+                    tokio::spawn(async move { converse(&node, stream, &owed, Some(claim)).await });
                 }
                 Err(error) => {
                     talk(&format!("cannot accept a command on the socket: {error}"));
@@ -57,6 +61,13 @@ impl Socket {
                 }
             }
         }
+    }
+
+    /// Stops listening, and lets the commands that have begun finish. Endless ones and idle clients are not awaited.
+    pub(crate) async fn close(self) {
+        let owed = self.owed.clone();
+        drop(self);
+        let _ = tokio::time::timeout(GRACE, owed.closed()).await;
     }
 }
 
@@ -67,21 +78,31 @@ impl Drop for Socket {
     }
 }
 
-async fn converse(node: &Node, stream: Accepted) -> io::Result<()> {
+async fn converse(
+    node: &Node,
+    stream: Accepted,
+    owed: &watch::Sender<()>,
+    mut claim: Option<watch::Receiver<()>>,
+) -> io::Result<()> {
     let (from_client, mut to_client) = tokio::io::split(stream);
     let mut from_client = BufReader::new(from_client);
     while !from_client.fill_buf().await?.is_empty() {
+        claim.get_or_insert_with(|| owed.subscribe());
         let (Question { args, input, stream, .. }, file) = match question(&mut from_client).await {
             Ok(question) => question,
             Err(failure) => return write(&mut to_client, &last(Err(failure))).await,
         };
+        let is_greeting = args.is_empty();
         let line = match Request::parse(args, input) {
             Ok(request) => {
+                claim.take_if(|_| request.arguments.command.is_long());
                 relay(node, Request { file, ..request }, stream, (&mut from_client, &mut to_client)).await?
             }
             Err(failure) => last(Err(failure)),
         };
         write(&mut to_client, &Line { stream, ..line }).await?;
+        // The real request follows a greeting at once.
+        claim.take_if(|_| !is_greeting);
     }
     Ok(())
 }

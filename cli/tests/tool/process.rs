@@ -1,6 +1,8 @@
 //! Signals, locks, kills, concurrent commands and long paths.
 
+use std::io::{BufRead, BufReader, Write};
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::os::unix::net::{UnixListener, UnixStream};
 use std::os::unix::process::CommandExt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -205,6 +207,47 @@ fn a_watch_ends_when_its_node_stops() {
     assert!(said.code == 1 && said.err.contains("lost the connection to the running node"), "{said:?}");
 }
 
+/// A write ended `rejoin watch | head -1`, whose node ran that write. Its caller did not learn whether it was saved.
+#[test]
+fn a_stopping_node_answers_the_commands_that_have_begun() {
+    let home = Home::with_space("board");
+    let place = home.data().join("rejoin.sock");
+    for (before, words) in
+        [&["watch", "board"][..], &["serve", "--no-mdns", "--listen", "/ip4/127.0.0.1/tcp/0"]]
+            .iter()
+            .enumerate()
+    {
+        let node = Process::start(home.command(words));
+        wait_for("the socket", || UnixStream::connect(&place).is_ok());
+        let socket = UnixStream::connect(&place).expect("it answers");
+        socket.set_read_timeout(Some(PATIENCE)).expect("a time");
+        let mut answers = BufReader::new(&socket).lines();
+        let mut ask = |words: &[&str]| {
+            writeln!(&socket, "{{\"args\":{words:?}}}").expect("it reads");
+            answers.next().expect("an answer").expect("a line")
+        };
+        ask(&[]);
+        node.signal("TERM");
+        wait_for("the node to begin its stop", || !place.exists());
+        let answer = ask(&["counter", "add", "board/n"]);
+        assert!(answer.contains(&format!("\"value\":{}", before + 1)), "{answer}");
+        assert_eq!(node.finish().code, 0);
+    }
+}
+
+#[test]
+fn a_command_runs_alone_if_its_node_stops_before_the_greeting() {
+    let home = Home::with_space("board");
+    let place = home.data().join("rejoin.sock");
+    let stopping = UnixListener::bind(&place).expect("no node runs");
+    let stopping = std::thread::spawn(move || {
+        let _unanswered = stopping.accept().expect("the command connects");
+        std::fs::remove_file(place).expect("it is there");
+    });
+    assert_eq!(home.json(&["counter", "add", "board/n"])["value"], 1);
+    stopping.join().expect("it has stopped");
+}
+
 /// Regression: it ended with exit code 0 and no word, although the space went on changing.
 #[test]
 fn a_watch_says_that_a_purge_has_ended_it() {
@@ -221,13 +264,12 @@ fn a_watch_says_that_a_purge_has_ended_it() {
 fn requests_on_one_connection_may_be_pipelined() {
     let home = Home::with_space("board");
     let serving = home.serve(&[]);
-    let mut socket =
-        std::os::unix::net::UnixStream::connect(home.data().join("rejoin.sock")).expect("it answers");
+    let mut socket = UnixStream::connect(home.data().join("rejoin.sock")).expect("it answers");
     socket.set_read_timeout(Some(PATIENCE)).expect("a time");
     // The second request is sent before the first is answered.
     let question = "{\"args\":[\"counter\",\"add\",\"board/n\"]}\n";
-    std::io::Write::write_all(&mut socket, question.repeat(20).as_bytes()).expect("it reads");
-    let lines = std::io::BufRead::lines(std::io::BufReader::new(socket)).take(20);
+    socket.write_all(question.repeat(20).as_bytes()).expect("it reads");
+    let lines = BufReader::new(socket).lines().take(20);
     let answers: Vec<String> = lines.map(|line| line.expect("an answer")).collect();
     assert!(answers[19].contains("\"value\":20"), "{answers:?}");
     serving.stop();
