@@ -38,13 +38,13 @@ mod reopen;
 mod salvage;
 #[cfg(not(target_family = "wasm"))]
 mod sleep;
+mod sync;
 #[cfg(not(target_family = "wasm"))]
 mod waking;
 
 #[cfg(not(target_family = "wasm"))]
 use std::path::Path;
 use std::path::PathBuf;
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -53,12 +53,11 @@ use litemap::LiteMap;
 use rejoin_core::engine::Config;
 use rejoin_core::identity::{Genesis, Identity};
 use rejoin_core::{DeviceKey, SpaceId};
-use rejoin_net::host::timeout;
 #[cfg(not(target_family = "wasm"))]
 use rejoin_net::keys::Passphrase;
 use rejoin_net::keys::{Keys, random};
 use rejoin_net::network::Network;
-use rejoin_net::replica::{Allowance, Options, Replica, SyncReport, disk_of};
+use rejoin_net::replica::{Allowance, Options, Replica, disk_of};
 use rejoin_net::{Multiaddr, PeerId};
 
 use crate::members::{keep_removal, membership};
@@ -75,11 +74,6 @@ pub use listing::{Asleep, Listed};
 use lookup::Unusable;
 #[cfg(not(target_family = "wasm"))]
 pub use salvage::{Salvage, Salvaged};
-
-/// A requested sync fails after this time without progress.
-const SYNC_TIME: Duration = Duration::from_secs(60);
-/// After this time without progress, a requested sync checks whether a quota is the cause.
-const STALL: Duration = Duration::from_secs(3);
 
 struct Inner {
     settings: Builder,
@@ -243,49 +237,6 @@ impl Node {
     pub fn unusable(&self) -> Vec<(SpaceId, Arc<Error>)> {
         let spaces = self.spaces_lock();
         spaces.iter().filter_map(|(id, space)| Some((*id, space.as_ref().err()?.cause.clone()))).collect()
-    }
-
-    /// Syncs a space with one peer until both have the same root, and returns the cost.
-    pub async fn sync(&self, space: &Space, address: &Multiaddr) -> Result<SyncReport> {
-        self.check_open()?;
-        if space.is_left()? {
-            return Err(Error::Left(space.name().to_owned()));
-        }
-        let network = self.0.network.as_ref().ok_or(Error::Offline)?;
-        let peer = network.dial(address.clone()).await?;
-        let mut syncing = pin!(async {
-            let was_relayed = cfg!(not(target_family = "wasm")) && network.is_relayed(&peer) == Some(true);
-            let mut retries = usize::from(was_relayed);
-            loop {
-                match space.replica().sync_with(peer, SYNC_TIME).await {
-                    // The relayed connection closes as soon as there is a direct one.
-                    Err(_) if retries > 0 && network.is_relayed(&peer) == Some(false) => retries -= 1,
-                    outcome => break outcome,
-                }
-            }
-        });
-        let outcome = loop {
-            let before = space.carried();
-            if let Ok(outcome) = timeout(STALL, &mut syncing).await {
-                break outcome;
-            }
-            if space.carried() == before
-                && let Some(why) = space.quota_in_the_way(&peer)?
-            {
-                break Err(why);
-            }
-        };
-        let full = network
-            .capacity()
-            .borrow()
-            .full_nodes
-            .iter()
-            .find(|full| full.peer == peer)
-            .map(ToString::to_string);
-        outcome.map_err(|why| Error::NotInSync {
-            with: format!("{peer} at {address}"),
-            why: full.unwrap_or(why),
-        })
     }
 
     /// Saves pending changes, disconnects from peers, and unlocks the data directory.

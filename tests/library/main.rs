@@ -34,6 +34,7 @@ mod queries;
 mod queue;
 mod reactions;
 mod receipts;
+mod redialling;
 mod relayed;
 mod removed;
 mod reopening;

@@ -52,6 +52,14 @@ pub(crate) const COMMANDS: usize = 1024;
 /// Maximum wait for a wildcard listener to report its first address.
 const PLUGGED: Duration = Duration::from_secs(10);
 
+/// Why no stream could be opened. A dead connection gives any of these, depending on which task notices first.
+pub(crate) const NOT_CONNECTED: &str = "the peer is not connected";
+pub(crate) const CONNECTION_CLOSED: &str = "the connection was closed";
+pub(crate) const NOT_ACCEPTED: &str = "the peer did not accept a stream";
+
+/// Maximum wait for the carrier to drop a dead connection. A peer that has connected anew never shows as gone.
+const DROPPED: Duration = Duration::from_secs(1);
+
 /// A network operation failed.
 #[derive(Debug, Error)]
 pub enum NetworkError {
@@ -217,6 +225,19 @@ impl Network {
         self.watches.peers.borrow().get(peer).map(|connected| address::is_relayed(&connected.address))
     }
 
+    /// Whether a sync has failed with `why` because its connection gave no stream. If so, it waits until a dial no longer
+    /// finds that connection.
+    #[doc(hidden)]
+    pub async fn has_lost(&self, peer: &PeerId, why: &str) -> bool {
+        let is_lost =
+            [NOT_CONNECTED, CONNECTION_CLOSED, NOT_ACCEPTED].iter().any(|words| why.starts_with(words));
+        if is_lost {
+            let mut peers = self.watches.peers.clone();
+            let _ = timeout(DROPPED, peers.wait_for(|peers| !peers.contains_key(peer))).await;
+        }
+        is_lost
+    }
+
     /// Whether a test wants the next gossiped message dropped.
     pub(crate) fn loses_gossip(&self) -> bool {
         cfg!(feature = "faults") && crate::keys::draw() % 1000 < u64::from(self.faults.gossip_loss)
@@ -266,7 +287,7 @@ impl Network {
     /// Opens a sync stream to a connected peer. The caller sends the greeting.
     pub(crate) async fn open_stream(&self, peer: PeerId, space: SpaceId) -> Result<Stream, String> {
         if !self.watches.peers.borrow().contains_key(&peer) {
-            return Err("the peer is not connected".into());
+            return Err(NOT_CONNECTED.into());
         }
         let mut stream = (self.opener)(peer).await?;
         if stream.has_mesh {

@@ -44,7 +44,7 @@ fn unless_ended<T>(poll: Poll<io::Result<T>>, end: &mut End, cx: &mut Context<'_
     if poll.is_pending() && (end.is_terminated() || end.poll_unpin(cx).is_ready()) {
         return Poll::Ready(Err(io::Error::new(
             io::ErrorKind::ConnectionAborted,
-            "the connection was closed",
+            crate::network::CONNECTION_CLOSED,
         )));
     }
     poll

@@ -11,7 +11,7 @@ use super::streams::{Open, Purpose};
 use crate::host::{spawn, timeout};
 #[cfg(not(target_family = "wasm"))]
 use crate::network::calls::{Caller, Calls};
-use crate::network::{Opener, Stream};
+use crate::network::{CONNECTION_CLOSED, Opener, Stream};
 
 /// Streams to one peer that may wait for its first answer, and for how long each counts.
 const UNANSWERED: usize = 6;
@@ -44,7 +44,7 @@ async fn request(requests: Requests, peer: PeerId, purpose: Purpose) -> Result<S
     let (answer, stream) = oneshot::channel();
     // If the task has ended, the answer is dropped with the request.
     let _ = requests.send((peer, Open { purpose, answer })).await;
-    stream.await.map_err(|_| "the connection was closed")?
+    stream.await.map_err(|_| CONNECTION_CLOSED)?
 }
 
 async fn open(requests: Requests, peer: PeerId, pace: Arc<Semaphore>) -> Result<Stream, String> {

@@ -32,7 +32,7 @@ use tokio::sync::oneshot;
 
 use super::muxer::{Muxer, muxer};
 use crate::features::EDITION;
-use crate::network::Stream;
+use crate::network::{NOT_ACCEPTED, Stream};
 
 /// The sync protocols come first, one for each edition, the newest first.
 static PROTOCOLS: &[StreamProtocol] = &[
@@ -307,8 +307,7 @@ impl ConnectionHandler for Handler {
                     self.asked.pop_front()
                 });
                 if let Some(open) = open {
-                    let _ =
-                        open.answer.send(Err(format!("the peer did not accept a stream: {}", failure.error)));
+                    let _ = open.answer.send(Err(format!("{NOT_ACCEPTED}: {}", failure.error)));
                 }
             }
             _ => {}

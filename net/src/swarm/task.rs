@@ -32,7 +32,9 @@ use super::topics::{self, Topics};
 use super::transports::swarm;
 use crate::host::{Instant, until};
 use crate::network::address::{is_relayed, peer_of};
-use crate::network::{Command, Connected, FullNode, Kept, NetworkError, Routes, Settings, Stream, Watches};
+use crate::network::{
+    Command, Connected, FullNode, Kept, NOT_CONNECTED, NetworkError, Routes, Settings, Stream, Watches,
+};
 use crate::wire::Patience;
 
 /// When two peers find each other, the one with the larger id waits this long before it dials: one connection is enough.
@@ -208,7 +210,7 @@ impl Task {
     fn open(&mut self, peer: PeerId, open: Open) {
         match self.connections.ids(&peer).first() {
             Some(oldest) => self.swarm.behaviour_mut().streams.open(peer, *oldest, open),
-            None => drop(open.answer.send(Err("the peer is not connected".into()))),
+            None => drop(open.answer.send(Err(NOT_CONNECTED.into()))),
         }
     }
 
