@@ -119,6 +119,7 @@ impl Line {
         let failed = |error| format!("cannot run `{self}`: {error}");
         let mut child = self.command(folder).stdout(Stdio::piped()).spawn().map_err(failed)?;
         let output = BufReader::new(child.stdout.take().expect("it is piped"));
+        #[expect(clippy::disallowed_methods, reason = "the whole output is kept anyway")]
         let (sender, lines) = mpsc::channel();
         thread::spawn(move || {
             for line in output.split(b'\n').map_while(Result::ok) {

@@ -6,7 +6,7 @@
 //! | [`cache`], [`setup`], [`command`], [`files`], [`node`] | the build folder, missing tools, processes, files, a running node |
 //! | [`workspace`], [`wasm`], [`npm`], [`dist`] | builds and packages |
 //! | [`npm_tests`], [`install`], [`quick_start`], [`observe`], [`gateway`], [`wasm_pack`] | checks that need more than cargo |
-//! | [`soak`], [`scoreboard`], [`fuzz`], [`mod@bench`] | long runs |
+//! | [`soak`], [`scoreboard`], [`stall`], [`fuzz`], [`mod@bench`] | long runs |
 //! | [`web`], [`playground`] | the example pages |
 
 mod bench;
@@ -28,6 +28,7 @@ mod run;
 mod scoreboard;
 mod setup;
 mod soak;
+mod stall;
 mod steps;
 mod wasm;
 mod wasm_pack;
@@ -59,6 +60,8 @@ Pack
 Run for long
     soak [--hours N]    every case that the tests only sample. With --hours, then new schedules, power cuts, flipped
                         bits and fuzzing for N hours, summed in soak-report.md
+    stall MINUTES [NAME]
+                        find races: repeat the tests of real nodes while their threads sleep at random; needs Linux
     sim -- ARGS         the optimised simulator, for example: sim -- run --schedules 1000
     lab                 real processes: ten partitions, fifty kills, 100,000 rows, twenty interrupted bulk syncs
     scale               optimised: the cost of a write in meshes of 5 to 40 nodes, and 1,000 devices at a hub
@@ -113,6 +116,12 @@ fn main() -> ExitCode {
         ["asleep"] => with_cache(|top| command::run(top, ASLEEP)),
         ["scale"] => with_cache(scale),
         ["soak"] => with_cache(soak::all_cases),
+        ["stall", rest @ ..] => match rest.split_first().map(|(minutes, name)| (minutes.parse(), name)) {
+            Some((Ok(minutes @ 1..), name @ ([] | [_]))) => {
+                with_cache(|top| stall::run(top, minutes, &name.concat()))
+            }
+            _ => usage("`stall` takes whole minutes, and at most one part of a test's name"),
+        },
         ["dist"] => with_cache(dist::run),
         ["fuzz", rest @ ..] => match fuzz_arguments(rest) {
             Some((seconds, target)) => with_cache(|top| fuzz::run(top, target, seconds)),

@@ -26,6 +26,10 @@ impl Artifact {
         self.0["executable"].as_str().map(Path::new)
     }
 
+    fn folder(&self) -> Option<&Path> {
+        Path::new(self.0["manifest_path"].as_str()?).parent()
+    }
+
     fn is_in(&self, others: &[Artifact]) -> bool {
         others.iter().any(|other| other.0["filenames"] == self.0["filenames"])
     }
@@ -43,6 +47,13 @@ pub(crate) fn program(top: &Path, name: &str) -> Result<PathBuf, String> {
     // Cargo applies the features of dev-dependencies only if a test or an example is selected. This one is small.
     build(top, &format!("build --bin {name} --example crdts"))?;
     Ok(folders::target().join("debug").join(name))
+}
+
+/// Builds these programs of `cargo test`. Returns each with the folder that it runs in.
+pub(crate) fn test_programs(top: &Path, names: &[&str]) -> Result<Vec<(PathBuf, PathBuf)>, String> {
+    let built = build(top, &format!("test --no-run --test {}", names.join(" --test ")))?;
+    let paths = |test: &Artifact| Some((test.program()?.to_owned(), test.folder()?.to_owned()));
+    Ok(built.iter().filter(|artifact| names.contains(&artifact.name())).filter_map(paths).collect())
 }
 
 /// Builds the desktop board that a script controls, and returns its path.
@@ -84,10 +95,8 @@ fn run_each<'a>(top: &Path, artifacts: impl Iterator<Item = &'a Artifact>) -> Re
     let next = AtomicUsize::new(0);
     let work = || {
         while let Some(artifact) = artifacts.get(next.fetch_add(1, Ordering::Relaxed)) {
-            let package =
-                artifact.0["manifest_path"].as_str().and_then(|manifest| Path::new(manifest).parent());
             let program = artifact.program().ok_or(format!("{} is no program", artifact.name()))?;
-            Line::of(program, "").run(package.unwrap_or(top))?;
+            Line::of(program, "").run(artifact.folder().unwrap_or(top))?;
         }
         Ok(())
     };
