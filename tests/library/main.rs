@@ -155,7 +155,10 @@ async fn two_nodes_share_a_board() {
     board.verify().await.expect("sound");
     offline.close().await.expect("closed");
 
-    let ada = node(&home).await;
+    // Bo keeps dialling the old address, and might get the row before the sync that counts it.
+    let listen = "/ip4/127.0.0.1/udp/0/quic-v1".parse().expect("an address");
+    let ada =
+        Node::builder(home.path().join("node")).mdns(false).listen([listen]).open().await.expect("opens");
     let board = ada.space_named("board").expect("it is here");
     let report = bo.sync(&copy, &ada.addresses()[0]).await.expect("in sync");
     assert_eq!(report.root, board.root().expect("read"));

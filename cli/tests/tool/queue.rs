@@ -1,5 +1,7 @@
 //! A script that processes a queue, and the errors for its mistakes.
 
+use std::time::Instant;
+
 use serde_json::{Value, json};
 
 use crate::support::{Home, wait_for};
@@ -20,10 +22,16 @@ fn script(home: &Home) {
     let taken = home.json(&["queue", "take", "board/mails"]);
     assert_eq!(taken, json!([{ "id": two, "tries": 1, "value": "two" }]), "the most urgent one");
     home.refused(&["queue", "fail", "board/mails", &one], 1, "`queue take` it first");
-    home.json(&["queue", "fail", "board/mails", &two, "no route"]);
-    assert_eq!(stages(home), json!([["two", "waits", "no route"], ["one", "open", null]]));
-
-    let taken = home.json(&["queue", "take", "board/mails"]);
+    let (listed, taken) = loop {
+        let begin = Instant::now();
+        home.json(&["queue", "fail", "board/mails", &two, "no route"]);
+        let (listed, taken) = (stages(home), home.json(&["queue", "take", "board/mails"]));
+        // On a busy machine, the pause of at least a second may be over. The job is then taken and failed again.
+        if taken[0]["id"] != two.as_str() || begin.elapsed().as_secs() < 1 {
+            break (listed, taken);
+        }
+    };
+    assert_eq!(listed, json!([["two", "waits", "no route"], ["one", "open", null]]));
     assert_eq!(taken[0]["id"], one.as_str());
     home.json(&["queue", "fail", "board/mails", &one, "no address", "--for-good"]);
     let dead = home.json(&["queue", "ls", "board/mails", "--dead"]);

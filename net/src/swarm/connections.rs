@@ -218,8 +218,8 @@ mod tests {
         (all, peer, ids)
     }
 
-    #[test]
-    fn each_connection_is_suspected_by_itself() {
+    #[tokio::test(start_paused = true)]
+    async fn each_connection_is_suspected_by_itself() {
         let (mut all, peer, [first, second]) = with_one(SECOND);
         all.add(peer, second, connected("/ip4/127.0.0.1/tcp/2/ws", true));
         (1..=20).for_each(|at| all.answered_at(&peer, second, SECOND * at));
@@ -231,8 +231,8 @@ mod tests {
     }
 
     /// A dead cable showed after 17 s, and later on a link that had lost pings.
-    #[test]
-    fn a_dead_link_shows_within_ten_seconds_whatever_its_history() {
+    #[tokio::test(start_paused = true)]
+    async fn a_dead_link_shows_within_ten_seconds_whatever_its_history() {
         for gap in [3, 6] {
             let (mut all, peer, [id, _]) = with_one(SECOND * 3);
             (1..=10).for_each(|beat| all.answered_at(&peer, id, SECOND * gap * beat));
@@ -244,8 +244,8 @@ mod tests {
     }
 
     /// On a slow line the answers to pings came behind all other data, so a page cut its connection whenever it was busy.
-    #[test]
-    fn other_bytes_count_as_an_answer() {
+    #[tokio::test(start_paused = true)]
+    async fn other_bytes_count_as_an_answer() {
         let (mut all, peer, [first, second]) = with_one(SECOND);
         for at in 1..60 {
             all.note_active(&peer, SECOND * at);
@@ -258,8 +258,8 @@ mod tests {
     }
 
     /// A hub closed the connections of a thousand busy devices, and their reconnections kept all of them busy.
-    #[test]
-    fn a_crowd_that_falls_silent_gets_a_minute_unless_all_are_silent() {
+    #[tokio::test(start_paused = true)]
+    async fn a_crowd_that_falls_silent_gets_a_minute_unless_all_are_silent() {
         let dead = |silent: usize, is_one_heard: bool, seconds: u32| {
             let (mut all, heard, _) = with_one(SECOND * 3);
             for id in (0..silent).map(|number| ConnectionId::new_unchecked(10 + number)) {

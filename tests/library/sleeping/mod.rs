@@ -86,7 +86,8 @@ async fn released() -> Builder {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_wakes_only_its_space_and_keeps_it_awake() {
     let home = folder();
-    let hub = hub(&home).await;
+    // With a shorter time, a busy hub may close the space again before it has taken the stream that woke it.
+    let hub = builder(&home).sleep_after(2 * A_WHILE).open().await.expect("opens");
     let tickets = fill(&hub, 3).await;
     for (device, name, ticket) in
         [(Node::memory_builder(), "s0", &tickets[0]), (released().await, "s1", &tickets[1])]
@@ -95,7 +96,7 @@ async fn a_device_wakes_only_its_space_and_keeps_it_awake() {
         let before = wakes(&hub);
         let (device, copy) = joined(device, ticket).await;
         assert_eq!(likes(&copy), 1);
-        sleep(A_WHILE).await;
+        sleep(4 * A_WHILE).await;
         assert_eq!((hub.asleep().spaces, wakes(&hub)), (2, before + 1), "{name}");
         hub.space_named(name).expect("awake").counter("likes").add(1).await.expect("saved");
         until("the connected device gets the change", || likes(&copy) == 2).await;
