@@ -155,7 +155,8 @@ async fn two_nodes_share_a_board() {
     board.verify().await.expect("sound");
     offline.close().await.expect("closed");
 
-    // Bo keeps dialling the old address, and might get the row before the sync that counts it.
+    // Bo must not get the row before the sync that counts it. So he gives up the old connection, and Ada's address is new.
+    until("Bo misses Ada", || copy.status().expect("read").peers.iter().all(|peer| !peer.online)).await;
     let listen = "/ip4/127.0.0.1/udp/0/quic-v1".parse().expect("an address");
     let ada =
         Node::builder(home.path().join("node")).mdns(false).listen([listen]).open().await.expect("opens");
