@@ -168,7 +168,9 @@ fn voters_stay_when_listed_and_go_with_none() {
 
 #[test]
 fn a_peer_and_an_invitation_are_found_by_a_part_of_their_ids() {
-    let Pair { ada, bo, serving: _serving } = &Pair::closed();
+    let pair @ Pair { ada, bo, .. } = &Pair::closed();
+    // `join` ends with Bo's side of the handshake. Ada knows his device once her side has ended too.
+    pair.meet().fine();
     let peer = ada.ask("peers")[0].take();
     let [id, key] = ["peer", "device"].map(|field| peer[field].as_str().expect("a text"));
     let end = &id[id.len() - 6..];

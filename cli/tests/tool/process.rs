@@ -167,7 +167,8 @@ fn another_user_gets_no_answer_whatever_the_mode_of_the_socket() {
     };
     said(ask()).fine();
     let mut other = ask();
-    other.uid(65_534);
+    // That user cannot read the library of `cargo xtask stall`.
+    other.uid(65_534).env_remove("LD_PRELOAD");
     said(other).refused(1, "lost the connection to the running node");
     serving.stop();
 }
