@@ -41,7 +41,7 @@ pub(crate) async fn ask(
         )));
     }
     if streams == Ok(false) && !answers(data).await {
-        // The node has stopped meanwhile, and has not seen the request.
+        // The node has just stopped, and has not seen the request.
         return Ok(None);
     }
     if streams == Ok(false) && request.input.is_some() && matches!(request.arguments.command, Command::Doc(_))

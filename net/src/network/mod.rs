@@ -57,7 +57,7 @@ pub(crate) const NOT_CONNECTED: &str = "the peer is not connected";
 pub(crate) const CONNECTION_CLOSED: &str = "the connection was closed";
 pub(crate) const NOT_ACCEPTED: &str = "the peer did not accept a stream";
 
-/// Maximum wait for the carrier to drop a dead connection. A peer that has connected anew never shows as gone.
+/// Maximum wait for the carrier to drop a dead connection. A peer that has reconnected never shows as gone.
 const DROPPED: Duration = Duration::from_secs(1);
 
 /// A network operation failed.
