@@ -5,6 +5,7 @@ use std::io::{IsTerminal, Write};
 use std::path::Path;
 use std::time::Duration;
 
+use futures::future::OptionFuture;
 use rejoin::core::engine::Event;
 use rejoin::net::network::address::{Transport, is_loopback, is_relayed};
 use rejoin::net::network::{Capacity, Network};
@@ -13,7 +14,7 @@ use rejoin::{Builder, Incident, Multiaddr, Node, Quarantined, Space, What};
 use rejoin_demo::StopSignals;
 use rejoin_gateway::Gateway;
 use serde_json::{Value, json};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, oneshot};
 
 use crate::agreeing::Agreeing;
 use crate::arguments::{self, Serve};
@@ -74,17 +75,22 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
     }
     let listens = Notify::new();
     let fleet = tokio::spawn(rejoin_fleet::run(node.clone(), arguments::fleet_timing()));
-    tokio::select! {
-        () = announce(&node, &listens, reader, urls) => {}
-        () = serve_gateway(gateway, &node) => {}
-        () = answer(endpoint, &node) => {}
-        () = tell_incidents(&node, &listens, reader) => {}
-        () = tell_full(&node, reader) => {}
-        () = agreeing.watch() => {}
-        () = socket.serve(&node) => {}
-        _ = signals.received() => {}
-    }
-    socket.close().await;
+    let (running, stopped) = oneshot::channel::<()>();
+    let gateway = OptionFuture::from(gateway.map(|gateway| gateway.serve_until(&node, stopped)));
+    let rest = async {
+        tokio::select! {
+            () = announce(&node, &listens, reader, urls) => {}
+            () = answer(endpoint, &node) => {}
+            () = tell_incidents(&node, &listens, reader) => {}
+            () = tell_full(&node, reader) => {}
+            () = agreeing.watch() => {}
+            () = socket.serve(&node) => {}
+            _ = signals.received() => {}
+        }
+        drop(running);
+        socket.close().await;
+    };
+    tokio::join!(gateway, rest);
     fleet.abort();
     agreeing.stop().await;
     node.close().await?;
@@ -110,13 +116,6 @@ fn open_gateway(options: &arguments::Http) -> Result<Option<Gateway>, Failure> {
     let cannot = |error| Failure::other(format!("cannot listen on {wanted} for --http: {error}"));
     let gateway = Gateway::bind(wanted).map_err(cannot)?;
     Ok(Some(options.http_connections.into_iter().fold(gateway, Gateway::connections)))
-}
-
-async fn serve_gateway(gateway: Option<Gateway>, node: &Node) {
-    match gateway {
-        Some(gateway) => gateway.serve(node).await,
-        None => std::future::pending().await,
-    }
 }
 
 /// Serves metrics and health checks, if they are enabled.

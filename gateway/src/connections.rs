@@ -1,26 +1,28 @@
 //! Accepts connections, and bounds what each one can hold: its headers, and the time of a slow client.
+//! When the gateway stops, each connection finishes its request.
 
 use std::convert::Infallible;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use futures::future::{Either, FutureExt, select};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Sleep, sleep, timeout};
 
 use crate::call::PATIENCE;
 use crate::handle::Handler;
 use crate::problem::{Kind, Problem};
-use crate::reply::closing;
+use crate::reply::{closing, events_until};
 
 /// The request line and all headers.
 const HEAD_BYTES: usize = 32 * 1024;
@@ -32,6 +34,24 @@ const REFUSALS: u32 = 16;
 const LINGER: Duration = Duration::from_secs(1);
 /// Pause after a failed accept, such as "too many open files".
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long a stopping gateway waits for the requests that have begun.
+const GRACE: Duration = Duration::from_secs(5);
+/// How long it keeps idle connections, because a request may be on its way.
+const IN_FLIGHT: Duration = Duration::from_millis(250);
+
+/// Tells a connection that the gateway stops. Its sender is dropped then.
+#[derive(Clone)]
+struct Stop(watch::Receiver<()>);
+
+impl Stop {
+    fn has_begun(&self) -> bool {
+        self.0.has_changed().is_err()
+    }
+
+    async fn begins(mut self) {
+        let _ = self.0.changed().await;
+    }
+}
 
 pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
@@ -41,46 +61,59 @@ pub(crate) fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// Serves at most `limit` connections at a time, until it is cancelled.
-pub(crate) async fn serve(listener: TcpListener, limit: u32, handler: &Arc<Handler>) {
+/// Serves at most `limit` connections at a time, until `stop`.
+pub(crate) async fn serve(listener: TcpListener, limit: u32, handler: &Arc<Handler>, stop: impl Future) {
     let [sockets, places] = [limit + REFUSALS, limit].map(|count| Arc::new(Semaphore::new(count as usize)));
-    let mut tasks = JoinSet::new();
-    loop {
-        let socket = Arc::clone(&sockets).acquire_owned().await;
-        let Ok((stream, _)) = listener.accept().await else {
-            sleep(PAUSE).await;
-            continue;
-        };
-        while tasks.try_join_next().is_some() {}
-        let place = Arc::clone(&places).try_acquire_owned().ok();
-        let handler = place.is_some().then(|| Arc::clone(handler));
-        tasks.spawn(async move {
-            converse(stream, handler).await;
-            drop((place, socket));
-        });
-    }
+    let (mut tasks, running) = (JoinSet::new(), watch::Sender::new(()));
+    let accept = async {
+        loop {
+            let socket = Arc::clone(&sockets).acquire_owned().await;
+            let Ok((stream, _)) = listener.accept().await else {
+                sleep(PAUSE).await;
+                continue;
+            };
+            while tasks.try_join_next().is_some() {}
+            let place = Arc::clone(&places).try_acquire_owned().ok();
+            let (handler, stop) = (place.is_some().then(|| Arc::clone(handler)), Stop(running.subscribe()));
+            tasks.spawn(async move {
+                converse(stream, handler, stop).await;
+                drop((place, socket));
+            });
+        }
+    };
+    // Accepting comes first, because closing the listener resets the connections in its backlog.
+    select(pin!(accept), pin!(stop)).await;
+    drop((listener, running));
+    let _ = timeout(GRACE, async { while tasks.join_next().await.is_some() {} }).await;
+    tasks.shutdown().await;
 }
 
 /// Without a handler, the client is told that the gateway is full.
-async fn converse(mut stream: TcpStream, handler: Option<Arc<Handler>>) {
+async fn converse(mut stream: TcpStream, handler: Option<Arc<Handler>>, stop: Stop) {
     let _ = stream.set_nodelay(true);
     let answer = service_fn(|request| {
-        let handler = handler.clone();
+        let (handler, stop) = (handler.clone(), stop.clone());
         // Boxed, so that an open event stream does not keep the memory of this future.
         Box::pin(async move {
             let full =
                 "the hub has reached its limit of HTTP connections (`serve --http-connections`): retry later";
-            Ok::<_, Infallible>(match handler {
-                Some(handler) => handler.answer(request).await,
+            let reply = match handler {
+                Some(handler) => events_until(handler.answer(request).await, stop.clone().begins()),
                 None => closing(Problem::new(Kind::Unavailable, full).retry_in(PATIENCE).into()),
-            })
+            };
+            Ok::<_, Infallible>(if stop.has_begun() { closing(reply) } else { reply })
         })
     });
     let mut server = http1::Builder::new();
     server.timer(TokioTimer::new()).header_read_timeout(PATIENCE).max_buf_size(HEAD_BYTES);
+    let connection =
+        server.serve_connection(TokioIo::new(Impatient { stream: &mut stream, stalled: None }), answer);
+    let stopped = stop.clone().begins().then(|()| sleep(IN_FLIGHT));
     // A client that disconnects, stalls or does not speak HTTP only ends its own connection.
-    let _ =
-        server.serve_connection(TokioIo::new(Impatient { stream: &mut stream, stalled: None }), answer).await;
+    if let Either::Right(((), mut connection)) = select(pin!(connection), pin!(stopped)).await {
+        connection.as_mut().graceful_shutdown();
+        let _ = connection.await;
+    }
     // Closing with unread input would reset the connection, and the client might lose the reason for a refusal.
     if stream.shutdown().await.is_ok() {
         let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;

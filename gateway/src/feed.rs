@@ -23,9 +23,8 @@ use tokio::time::{Instant, sleep_until};
 use crate::call::{Call, PAGE_ROOM, check_path, long_read, token_of_read};
 use crate::clients::Client;
 use crate::problem::{Kind, Problem};
-use crate::reply::{self, Reply};
+use crate::reply::{self, EVENTS, Reply};
 
-const EVENTS: &str = "text/event-stream";
 /// The longest silence of an event stream. Proxies close idle connections, and only a write detects a dead client.
 const HEARTBEAT: Duration = Duration::from_secs(15);
 /// The shortest time between two reads of a stream that has caught up. Under load, changes then share an event.

@@ -43,6 +43,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use futures::future::{BoxFuture, FutureExt};
 use rejoin::Node;
 use tokio::net::TcpListener;
 
@@ -91,14 +92,27 @@ impl Gateway {
     ///
     /// The node needs a data directory, because the tokens are stored there.
     pub fn serve(self, node: &Node) -> impl Future<Output = ()> + Send + use<> {
+        self.serve_boxed(node, Box::pin(std::future::pending()))
+    }
+
+    /// Like [`Gateway::serve`], and stops listening when `stop` completes.
+    ///
+    /// It then ends event streams, and gives the requests that have begun 5 s to finish. Await it before you close the node.
+    pub fn serve_until<F>(self, node: &Node, stop: F) -> impl Future<Output = ()> + Send + use<F>
+    where
+        F: Future + Send + 'static,
+    {
+        self.serve_boxed(node, stop.map(drop).boxed())
+    }
+
+    /// Boxed, so that the routes are compiled in this crate alone.
+    fn serve_boxed(self, node: &Node, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
         let handler = Arc::new(Handler::new(node.clone(), Clients::new(node)));
-        // Boxed, so that the routes are compiled in this crate alone.
-        let serving: std::pin::Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(async move {
-            tokio::join!(
-                handler.clients.sweep(),
-                connections::serve(self.listener, self.connections, &handler)
-            );
-        });
-        serving
+        Box::pin(async move {
+            tokio::select! {
+                () = handler.clients.sweep() => {}
+                () = connections::serve(self.listener, self.connections, &handler, stop) => {}
+            }
+        })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use futures::{Stream, TryStreamExt};
+use futures::{Stream, StreamExt, TryStreamExt};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::Response;
@@ -12,6 +12,7 @@ use rejoin::Token;
 use serde::Serialize;
 
 pub(crate) const JSON: &str = "application/json";
+pub(crate) const EVENTS: &str = "text/event-stream";
 
 pub(crate) type Reply = Response<Body>;
 type Body = UnsyncBoxBody<Bytes, io::Error>;
@@ -53,6 +54,14 @@ fn with_headers(kind: &'static str, mut reply: Reply) -> Reply {
 pub(crate) fn with_token(mut reply: Reply, token: &Token) -> Reply {
     reply.headers_mut().insert("rejoin-token", token.to_string().try_into().expect("a token is ASCII"));
     reply
+}
+
+/// Ends an event stream at `end`, also one of another hub. Other responses stay as they are.
+pub(crate) fn events_until(reply: Reply, end: impl Future<Output = ()> + Send + 'static) -> Reply {
+    if reply.headers().get(CONTENT_TYPE).is_none_or(|kind| kind != EVENTS) {
+        return reply;
+    }
+    reply.map(|body| body_of(body.into_data_stream().take_until(end)))
 }
 
 /// Ends the connection after this response.

@@ -63,7 +63,9 @@ impl Socket {
         }
     }
 
-    /// Stops listening, and lets the commands that have begun finish. Endless ones and idle clients are not awaited.
+    /// Stops listening, and lets the commands that have begun finish, except endless ones.
+    ///
+    /// A client's first command begins when it connects.
     pub(crate) async fn close(self) {
         let owed = self.owed.clone();
         drop(self);

@@ -115,7 +115,11 @@ impl Connection {
         Ok(line.strip_suffix("\r\n").ok_or(io::ErrorKind::UnexpectedEof)?.to_owned())
     }
 
-    fn head(&mut self) -> io::Result<Response> {
+    pub(super) fn send(&mut self, bytes: &str) {
+        self.0.get_mut().write_all(bytes.as_bytes()).expect("the gateway reads");
+    }
+
+    pub(super) fn head(&mut self) -> io::Result<Response> {
         let status = self.line()?[9..12].parse().expect("a status");
         let mut headers = BTreeMap::new();
         while let Some((name, value)) = self.line()?.split_once(": ") {

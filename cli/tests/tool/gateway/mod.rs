@@ -8,4 +8,5 @@ mod durable;
 mod events;
 mod limits;
 mod routing;
+mod stopping;
 mod todo;
