@@ -25,6 +25,8 @@ mod prompt;
 #[cfg(not(target_family = "wasm"))]
 mod punch;
 #[cfg(not(target_family = "wasm"))]
+mod quic;
+#[cfg(not(target_family = "wasm"))]
 mod relays;
 #[cfg(feature = "webrtc")]
 mod small_frames;

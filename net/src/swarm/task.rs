@@ -26,6 +26,8 @@ use super::listeners::Listeners;
 use super::muxer::Signs;
 use super::places::Admission;
 #[cfg(not(target_family = "wasm"))]
+use super::quic::Quic;
+#[cfg(not(target_family = "wasm"))]
 use super::relays::{Identified, Relays, is_behind_router};
 use super::streams::{Open, Purpose};
 use super::topics::{self, Topics};
@@ -59,6 +61,8 @@ pub(super) struct Task {
     patience: Patience,
     topics: Topics,
     connections: Connections,
+    #[cfg(not(target_family = "wasm"))]
+    quic: Quic,
     door: Door,
     circuits: Circuits,
     /// See [`Settings::through`].
@@ -105,6 +109,8 @@ impl Task {
             patience: settings.faults().patience,
             topics: Topics::default(),
             connections: Connections::new(settings.heartbeat, signs),
+            #[cfg(not(target_family = "wasm"))]
+            quic: Quic::default(),
             door,
             circuits: Circuits::default(),
             uses_any_relay: settings.through,
@@ -134,25 +140,27 @@ impl Task {
             #[cfg(not(target_family = "wasm"))]
             let tick = tick.into_iter().chain(self.listeners.sockets.due()).min();
             tokio::select! {
-                command = self.orders.commands.recv() => match command {
-                    Some(Command::Close { answer }) => {
-                        self.send_last().await;
-                        drop(self);
-                        let _ = answer.send(());
-                        return;
-                    }
-                    Some(command) => self.carry_out(command),
-                    None => return,
-                },
-                Some((peer, open)) = self.orders.opens.recv() => self.open(peer, open),
-                event = self.swarm.select_next_some() => self.on_event(event),
-                (full, retry) = self.door.refusal() => self.on_refusal(full, retry),
-                () = self.routes.changed.notified() => {
-                    self.topics.follow(&mut self.swarm.behaviour_mut().gossip, &self.routes);
-                }
-                () = until(due) => self.dial_due(),
-                () = until(tick) => self.tick(),
-            }
+                            command = self.orders.commands.recv() => match command {
+                                Some(Command::Close { answer }) => {
+                                    self.send_last().await;
+            #[cfg(not(target_family = "wasm"))]
+            self.quic.close(&mut self.swarm).await;
+                                    drop(self);
+                                    let _ = answer.send(());
+                                    return;
+                                }
+                                Some(command) => self.carry_out(command),
+                                None => return,
+                            },
+                            Some((peer, open)) = self.orders.opens.recv() => self.open(peer, open),
+                            event = self.swarm.select_next_some() => self.on_event(event),
+                            (full, retry) = self.door.refusal() => self.on_refusal(full, retry),
+                            () = self.routes.changed.notified() => {
+                                self.topics.follow(&mut self.swarm.behaviour_mut().gossip, &self.routes);
+                            }
+                            () = until(due) => self.dial_due(),
+                            () = until(tick) => self.tick(),
+                        }
         }
     }
 
@@ -166,9 +174,15 @@ impl Task {
     fn tick(&mut self) {
         for (peer, connection) in self.connections.check() {
             debug!(%peer, "nothing came for too long: closing the connection");
-            self.swarm.close_connection(connection);
-            // Closing can take as long again on a dead line.
-            self.forget(peer, connection);
+            self.close(peer, connection);
+        }
+        #[cfg(not(target_family = "wasm"))]
+        for (peer, connection) in self.quic.take_dead() {
+            // The heartbeat judges a peer's last connection.
+            if self.connections.ids(&peer).len() > 1 {
+                debug!(%peer, "only another connection answers: closing this one");
+                self.close(peer, connection);
+            }
         }
         self.door.tick(&mut self.swarm);
         #[cfg(not(target_family = "wasm"))]
@@ -337,7 +351,7 @@ impl Task {
                 self.reach_through(peer_id, connection_id, &info);
             }
             BehaviourEvent::Ping(ping) => match ping.result {
-                Ok(_) => self.on_answer(ping.peer, ping.connection),
+                Ok(round_trip) => self.on_answer(ping.peer, ping.connection, round_trip),
                 Err(ping::Failure::Unsupported) => {
                     debug!(peer = %ping.peer, "the peer does not answer pings: closing the connection");
                     self.swarm.close_connection(ping.connection);
@@ -362,8 +376,7 @@ impl Task {
     /// A node that was dialled has no place for this one.
     fn on_refusal(&mut self, full: FullNode, retry: Duration) {
         for connection in self.connections.ids(&full.peer) {
-            self.swarm.close_connection(connection);
-            self.forget(full.peer, connection);
+            self.close(full.peer, connection);
         }
         self.dialer.on_full(&full.peer, &full.to_string(), retry);
         self.update_kept();
@@ -397,11 +410,13 @@ impl Task {
     }
 
     /// A direct connection that answers a ping works in both directions, so the relay is no longer needed.
-    fn on_answer(&mut self, peer: PeerId, connection: ConnectionId) {
+    fn on_answer(&mut self, peer: PeerId, connection: ConnectionId, round_trip: Duration) {
         self.connections.answered(&peer, connection);
+        #[cfg(not(target_family = "wasm"))]
+        self.quic.on_answer(peer, connection, self.connections.ids(&peer), round_trip);
+        let _ = round_trip;
         for relayed in self.connections.replaced_by(&peer, connection) {
-            self.swarm.close_connection(relayed);
-            self.forget(peer, relayed);
+            self.close(peer, relayed);
         }
     }
 
@@ -422,15 +437,33 @@ impl Task {
             inner: false,
             sleeps: false,
         };
+        #[cfg(not(target_family = "wasm"))]
+        self.make_room(peer);
         if self.is_spare(&peer, &connected) {
             self.swarm.close_connection(connection);
         } else if we_dialled || self.connections.has(&peer) || self.admit(peer, connection) {
             self.door.on_welcome(&peer);
+            #[cfg(not(target_family = "wasm"))]
+            {
+                self.quic.probe(&mut self.swarm, peer, self.connections.ids(&peer));
+                self.quic.add(connection, &connected.address);
+            }
             self.connections.add(peer, connection, connected);
             self.show(peer);
         }
         if let Some(Awaited { answer, .. }) = asked {
             let _ = answer.send(Ok(peer));
+        }
+    }
+
+    /// A program that starts often can leave dead connections faster than their probes fail.
+    #[cfg(not(target_family = "wasm"))]
+    fn make_room(&mut self, peer: PeerId) {
+        let all = self.connections.ids(&peer);
+        if all.len() >= PER_PEER
+            && let Some(silent) = all.into_iter().find(|id| self.quic.is_suspect(peer, *id))
+        {
+            self.close(peer, silent);
         }
     }
 
@@ -459,8 +492,16 @@ impl Task {
         true
     }
 
+    /// Forgets the connection at once, because closing can take long on a dead line.
+    fn close(&mut self, peer: PeerId, connection: ConnectionId) {
+        self.swarm.close_connection(connection);
+        self.forget(peer, connection);
+    }
+
     /// Stops using a connection.
     fn forget(&mut self, peer: PeerId, connection: ConnectionId) {
+        #[cfg(not(target_family = "wasm"))]
+        self.quic.remove(peer, connection);
         if self.connections.remove(&peer, connection) {
             if !self.connections.has(&peer) {
                 self.dialer.on_lost(&peer);

@@ -17,6 +17,7 @@ mod passing;
 mod priority;
 mod quic;
 mod relays;
+mod restarts;
 #[cfg(target_os = "linux")]
 mod sockets;
 mod streams;
