@@ -41,7 +41,7 @@ impl Space {
         while self.is_joining()? {
             if std::mem::replace(&mut carried, self.carried()) != carried || self.replica().is_saving() {
                 moved_at = Instant::now();
-            } else if moved_at.elapsed() >= patience {
+            } else if moved_at.elapsed() >= patience && !self.replica().has_slow_progress(patience) {
                 return Err(Error::NotJoined { after: patience, why: self.why_not_joined()? });
             } else if moved_at.elapsed() >= REFUSED_AFTER
                 && let Some(why) = self.why_outdated()?

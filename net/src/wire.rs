@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use futures::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// The timeouts of a stream.
+/// The timeouts of a stream. The first two wait for a [slow line](crate::network::SlowLines).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Patience {
     /// From opening a stream to the last byte of its greeting.
     pub(crate) greeting: Duration,
-    /// For reading the rest of a frame after its first byte, and for writing a frame. Slower peers are disconnected.
+    /// For reading the rest of a frame after its first byte, and for writing a frame.
     pub(crate) frame: Duration,
     /// For writing the queued frames when a stream is closed.
     pub(crate) goodbye: Duration,
@@ -28,6 +28,8 @@ pub(crate) const MESH: u8 = 0xfe;
 pub(crate) const FIRST_MESH_FRAME: [u8; 3] = [MESH, 0, 0];
 /// The sender waits for its first data. The opener of a stream sends this before its greeting.
 pub(crate) const JOINING: [u8; 2] = [MESH, 4];
+/// The sender has received more of a slow frame. Buffers hide that progress from the side that writes the frame.
+pub(crate) const READING: [u8; 2] = [MESH, 6];
 
 /// A gateway sends this and an [edition](crate::features) to its node, before the first frame of an older peer.
 pub(crate) const OLDER: [u8; 2] = [0xfd, 2];
@@ -50,11 +52,14 @@ pub(crate) async fn read<R: AsyncRead + Unpin>(
     most: usize,
     time: Duration,
 ) -> io::Result<Option<Vec<u8>>> {
+    let Some(first) = read_first(stream).await? else { return Ok(None) };
+    in_time(time, read_rest(stream, first, most)).await.map(Some)
+}
+
+/// Waits for the first byte of a frame, or the end of the stream.
+pub(crate) async fn read_first<R: AsyncRead + Unpin>(stream: &mut R) -> io::Result<Option<u8>> {
     let mut first = [0];
-    if stream.read(&mut first).await? == 0 {
-        return Ok(None);
-    }
-    in_time(time, read_rest(stream, first[0], most)).await.map(Some)
+    Ok((stream.read(&mut first).await? > 0).then_some(first[0]))
 }
 
 /// Writes a frame, and flushes if asked to. Fails if the peer does not accept it within `time`.
@@ -64,19 +69,31 @@ pub(crate) async fn write_within<W: AsyncWrite + Unpin>(
     flush: bool,
     time: Duration,
 ) -> io::Result<()> {
-    let written = async {
-        write(stream, frame).await?;
-        if flush { stream.flush().await } else { Ok(()) }
-    };
-    in_time(time, written).await
+    in_time(time, write_and_flush(stream, frame, flush)).await
+}
+
+pub(crate) async fn write_and_flush<W: AsyncWrite + Unpin>(
+    stream: &mut W,
+    frame: &[u8],
+    flush: bool,
+) -> io::Result<()> {
+    write(stream, frame).await?;
+    if flush { stream.flush().await } else { Ok(()) }
 }
 
 async fn in_time<T>(time: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
-    let late = || io::Error::new(io::ErrorKind::TimedOut, "the peer did not send or read a frame in time");
     crate::host::timeout(time, work).await.unwrap_or_else(|_| Err(late()))
 }
 
-async fn read_rest<R: AsyncRead + Unpin>(stream: &mut R, first: u8, most: usize) -> io::Result<Vec<u8>> {
+pub(crate) fn late() -> io::Error {
+    io::Error::new(io::ErrorKind::TimedOut, "the peer did not send or read a frame in time")
+}
+
+pub(crate) async fn read_rest<R: AsyncRead + Unpin>(
+    stream: &mut R,
+    first: u8,
+    most: usize,
+) -> io::Result<Vec<u8>> {
     let mut length = usize::from(first & 0x7f);
     let mut byte = [first];
     let mut shift = 7;

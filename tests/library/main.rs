@@ -45,6 +45,7 @@ mod salvage;
 mod services;
 mod shelf;
 mod sleeping;
+mod slow_line;
 mod tables;
 mod testing;
 mod text_forms;

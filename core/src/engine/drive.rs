@@ -97,6 +97,15 @@ impl<S: Store> Engine<S> {
             .filter(|_| self.failed.is_none())
     }
 
+    /// Restarts the timeout of the snapshot that is being received, if `is_moving` says that its session's line is only slow.
+    ///
+    /// Call it before a `Tick`. A very slow snapshot still yields to a waiting peer.
+    pub fn extend_download(&mut self, now: Now, is_moving: impl FnOnce(SessionId) -> bool) {
+        if let Some(download) = self.download.as_mut().filter(|download| is_moving(download.session)) {
+            download.extend(now);
+        }
+    }
+
     /// Lets the next snapshot remove many rows, after an [`Event::Held`](crate::boundary::Event::Held).
     pub fn allow_removals(&mut self) {
         self.space.intake.permit = RemovalPermit::Given;

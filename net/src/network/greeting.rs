@@ -1,5 +1,6 @@
 //! Reads the first frame of a stream that a peer has opened, and passes the stream on.
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use tracing::debug;
@@ -10,7 +11,7 @@ use super::roll_call;
 use super::routes::{Arrival, Place, Routes};
 use super::stream::Stream;
 use crate::PeerId;
-use crate::host::{spawn, timeout};
+use crate::host::spawn;
 use crate::wire::{self, Patience};
 
 /// Longest greeting. A hello has some 160 bytes, and any stranger may send one.
@@ -27,8 +28,9 @@ impl Routes {
 
     /// Reads the greeting of a stream, and passes the stream on. Closes it without an answer if the space is not here.
     async fn greet(&self, peer: PeerId, mut stream: Stream, place: Place, patience: Patience) {
-        let greeting = read_greeting(&mut stream, patience);
-        let Ok(Some((hint, first))) = timeout(patience.greeting, greeting).await else { return };
+        let greeting =
+            self.slow.wait(&peer, patience.greeting, pin!(read_greeting(&mut stream, patience))).await;
+        let Some((hint, first)) = greeting.flatten() else { return };
         #[cfg(not(target_family = "wasm"))]
         if first == roll_call::CALL {
             let outcome = roll_call::answer(self, peer, stream, patience.frame).await;

@@ -22,6 +22,7 @@ mod routes;
 mod settings;
 #[cfg(not(target_family = "wasm"))]
 mod sleepers;
+mod slow;
 mod stream;
 
 use std::sync::Arc;
@@ -44,6 +45,7 @@ pub(crate) use settings::Faults;
 pub use settings::Settings;
 #[cfg(not(target_family = "wasm"))]
 pub use sleepers::{Digest, Sleepers};
+pub(crate) use slow::SlowLines;
 pub(crate) use stream::Stream;
 
 /// Capacity of the carrier's command queue.

@@ -90,6 +90,7 @@ pub(crate) struct Routes {
     waiting: Mutex<Bulkhead<PeerId>>,
     /// The subscriptions have changed.
     pub(crate) changed: Notify,
+    pub(crate) slow: super::SlowLines,
     /// Set if the node's spaces sleep.
     #[cfg(not(target_family = "wasm"))]
     pub(super) waker: std::sync::OnceLock<Waker>,
@@ -105,6 +106,7 @@ impl Default for Routes {
             table: Mutex::default(),
             waiting,
             changed: Notify::new(),
+            slow: super::SlowLines::default(),
             #[cfg(not(target_family = "wasm"))]
             waker: Default::default(),
             #[cfg(not(target_family = "wasm"))]

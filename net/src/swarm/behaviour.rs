@@ -10,6 +10,7 @@ use libp2p::swarm::NetworkBehaviour;
 use libp2p::swarm::behaviour::toggle::Toggle;
 use libp2p::{connection_limits, gossipsub, identify, ping, relay};
 
+use super::muxer::Signs;
 use super::sources::Sources;
 use super::streams::Streams;
 use super::topics;
@@ -44,6 +45,7 @@ pub(super) fn behaviour(
     keys: &Keypair,
     through: relay::client::Behaviour,
     settings: &Settings,
+    signs: &Signs,
 ) -> Result<Behaviour, Failure> {
     let identify = identify::Config::new("/rejoin/1".into(), keys.public());
     let ping = ping::Config::new().with_interval(settings.heartbeat).with_timeout(PING_TIME);
@@ -51,7 +53,7 @@ pub(super) fn behaviour(
     Ok(Behaviour {
         limits: connection_limits::Behaviour::new(limits(false)),
         sources: Sources::default(),
-        streams: Streams::new(if faults.is_released { 1 } else { faults.edition() }),
+        streams: Streams::new(if faults.is_released { 1 } else { faults.edition() }, signs.clone()),
         gossip: topics::behaviour(keys)?,
         identify: identify::Behaviour::new(identify),
         ping: ping::Behaviour::new(ping),

@@ -10,7 +10,7 @@ use libp2p::{Multiaddr, PeerId};
 use rejoin_core::resilience::PhiDetector;
 
 use super::awake::Awake;
-use super::muxer::Signs;
+use super::muxer::{Signs, Source};
 use crate::host::Instant;
 use crate::network::Connected;
 use crate::network::address::is_relayed;
@@ -125,13 +125,15 @@ impl Connections {
     pub(super) fn check(&mut self) -> Vec<(PeerId, ConnectionId)> {
         self.checked_at = Instant::now();
         let now = self.clock.now();
-        self.signs.take().iter().for_each(|peer| self.note_active(peer, now));
+        self.signs.take().into_iter().for_each(|source| self.note_active(source, now));
         self.dead_at(now)
     }
 
-    /// With several connections it is not known which one brought the bytes.
-    fn note_active(&mut self, peer: &PeerId, now: Duration) {
-        if let Some([connection]) = self.by_peer.get_mut(peer).map(Vec::as_mut_slice) {
+    /// Bytes of an unknown connection count only if the peer has just one.
+    fn note_active(&mut self, (peer, id): Source, now: Duration) {
+        let Some(all) = self.by_peer.get_mut(&peer) else { return };
+        let is_only = all.len() == 1;
+        if let Some(connection) = all.iter_mut().find(|it| id.map_or(is_only, |id| it.id == id)) {
             connection.active_at = now;
         }
     }
@@ -248,13 +250,15 @@ mod tests {
     async fn other_bytes_count_as_an_answer() {
         let (mut all, peer, [first, second]) = with_one(SECOND);
         for at in 1..60 {
-            all.note_active(&peer, SECOND * at);
+            all.note_active((peer, None), SECOND * at);
             assert_eq!(all.dead_at(SECOND * (at + 1)), [], "after {at} s");
         }
         assert_eq!(all.dead_at(SECOND * 90), [(peer, first)], "nothing comes any more");
         all.add(peer, second, connected("/ip4/127.0.0.1/tcp/2/ws", true));
-        all.note_active(&peer, SECOND * 90);
+        all.note_active((peer, None), SECOND * 90);
         assert_eq!(all.dead_at(SECOND * 90), [(peer, first), (peer, second)], "either may have brought them");
+        all.note_active((peer, Some(second)), SECOND * 90);
+        assert_eq!(all.dead_at(SECOND * 90), [(peer, first)]);
     }
 
     /// A hub closed the connections of a thousand busy devices, and their reconnections kept all of them busy.
@@ -265,7 +269,7 @@ mod tests {
             for id in (0..silent).map(|number| ConnectionId::new_unchecked(10 + number)) {
                 all.add(PeerId::random(), id, connected("/ip4/127.0.0.1/tcp/2", false));
             }
-            all.note_active(&heard, if is_one_heard { SECOND * seconds } else { Duration::ZERO });
+            all.note_active((heard, None), if is_one_heard { SECOND * seconds } else { Duration::ZERO });
             all.dead_at(SECOND * seconds).len()
         };
         assert_eq!(dead(CROWD, true, 10), CROWD);

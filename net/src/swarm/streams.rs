@@ -18,6 +18,7 @@ use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use libp2p::core::muxing::StreamMuxerExt as _;
 use libp2p::core::transport::PortUse;
@@ -30,7 +31,7 @@ use libp2p::swarm::{
 use libp2p::{Multiaddr, PeerId, StreamProtocol};
 use tokio::sync::oneshot;
 
-use super::muxer::{Muxer, muxer};
+use super::muxer::{Muxer, Signs, Watcher, muxer};
 use crate::features::EDITION;
 use crate::network::{NOT_ACCEPTED, Stream};
 
@@ -62,6 +63,8 @@ const RELEASED_DIRECT: usize = 480;
 /// Sync streams in one shared stream, and the shared streams that a peer may open.
 const PER_SHARED: usize = 400;
 const MOST_SHARED: usize = 128;
+/// The time for opening a stream. On a slow line, the answer waits behind other data. The heartbeat finds dead connections.
+const OPEN_TIME: Duration = Duration::from_secs(60);
 
 /// What a stream is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,11 +87,12 @@ pub(super) struct Streams {
     events: VecDeque<ToSwarm<(PeerId, Purpose, Stream), Open>>,
     /// The edition of this node. Only tests change it.
     edition: u8,
+    signs: Signs,
 }
 
 impl Streams {
-    pub(super) const fn new(edition: u8) -> Self {
-        Self { events: VecDeque::new(), edition }
+    pub(super) const fn new(edition: u8, signs: Signs) -> Self {
+        Self { events: VecDeque::new(), edition, signs }
     }
 
     pub(super) fn open(&mut self, peer_id: PeerId, connection: ConnectionId, event: Open) {
@@ -99,8 +103,9 @@ impl Streams {
         });
     }
 
-    fn handler(&self) -> Handler {
-        Handler { own_edition: self.edition, edition: self.edition, ..Handler::default() }
+    fn handler(&self, peer: PeerId, id: ConnectionId) -> Handler {
+        let watcher = Some(self.signs.watcher((peer, Some(id))));
+        Handler { own_edition: self.edition, edition: self.edition, watcher, ..Handler::default() }
     }
 }
 
@@ -110,23 +115,23 @@ impl NetworkBehaviour for Streams {
 
     fn handle_established_inbound_connection(
         &mut self,
-        _: ConnectionId,
-        _: PeerId,
+        id: ConnectionId,
+        peer: PeerId,
         _: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<Handler, ConnectionDenied> {
-        Ok(self.handler())
+        Ok(self.handler(peer, id))
     }
 
     fn handle_established_outbound_connection(
         &mut self,
-        _: ConnectionId,
-        _: PeerId,
+        id: ConnectionId,
+        peer: PeerId,
         _: &Multiaddr,
         _: Endpoint,
         _: PortUse,
     ) -> Result<Handler, ConnectionDenied> {
-        Ok(self.handler())
+        Ok(self.handler(peer, id))
     }
 
     fn on_swarm_event(&mut self, _: FromSwarm<'_>) {}
@@ -161,6 +166,8 @@ pub(super) struct Handler {
     ours: Vec<(Muxer, Count)>,
     theirs: Vec<Muxer>,
     is_opening_shared: bool,
+    /// QUIC shows its bytes only in streams. And only streams tell two connections of a peer apart.
+    watcher: Option<Watcher>,
     /// Pages do not punch holes, so they close a connection only with its peer.
     #[cfg(not(target_family = "wasm"))]
     lifetime: super::lifetime::Lifetime,
@@ -170,7 +177,9 @@ type Event = ConnectionHandlerEvent<Protocols, Option<Open>, (Purpose, Stream)>;
 
 impl Handler {
     fn request(protocols: &'static [StreamProtocol], open: Option<Open>) -> Event {
-        Event::OutboundSubstreamRequest { protocol: SubstreamProtocol::new(Protocols(protocols), open) }
+        Event::OutboundSubstreamRequest {
+            protocol: SubstreamProtocol::new(Protocols(protocols), open).with_timeout(OPEN_TIME),
+        }
     }
 
     /// Serves requests until one needs the connection.
@@ -224,6 +233,7 @@ impl Handler {
     }
 
     fn stream(&mut self, stream: libp2p::Stream, protocol: &StreamProtocol) -> Stream {
+        let stream = self.watcher.clone().expect("each connection has one").watch(stream);
         #[cfg(not(target_family = "wasm"))]
         let stream = self.lifetime.bind(stream);
         #[cfg(not(target_family = "wasm"))]

@@ -173,6 +173,10 @@ impl Task {
 
     fn tick(&mut self) {
         for (peer, connection) in self.connections.check() {
+            // With several connections, the progress may be on another one.
+            if self.routes.slow.is_congested(&peer) && self.connections.ids(&peer).len() == 1 {
+                continue;
+            }
             debug!(%peer, "nothing came for too long: closing the connection");
             self.close(peer, connection);
         }

@@ -12,7 +12,7 @@ use libp2p::identity::Keypair;
 use libp2p::{PeerId, Swarm, SwarmBuilder, Transport, noise, relay};
 
 use super::behaviour::{Behaviour, Failure, behaviour};
-use super::muxer::{Multiplexing, Signs};
+use super::muxer::{Signs, Watcher};
 #[cfg(target_family = "wasm")]
 use super::prompt::Prompt;
 #[cfg(feature = "webrtc")]
@@ -39,7 +39,7 @@ pub(super) fn swarm(
     let swarm = builder
         .with_other_transport(|keys| with_circuits(circuits, transport(keys, settings, signs)?, keys, signs))
         .map_err(|error| setup(&error))?
-        .with_behaviour(|keys| behaviour(keys, through, settings))
+        .with_behaviour(|keys| behaviour(keys, through, settings, signs))
         .map_err(|error| setup(&error))?
         .with_swarm_config(|config| config.with_idle_connection_timeout(IDLE_TIME))
         .with_connection_timeout(DIAL_TIME)
@@ -50,9 +50,9 @@ pub(super) fn swarm(
 type Boxed = libp2p::core::transport::Boxed<(PeerId, StreamMuxerBox)>;
 
 /// Returns the multiplexer upgrade of a connection.
-fn sharing(signs: &Signs) -> impl Fn(&PeerId, &ConnectedPoint) -> Multiplexing + Clone + Send + 'static {
+fn sharing(signs: &Signs) -> impl Fn(&PeerId, &ConnectedPoint) -> Watcher + Clone + Send + 'static {
     let signs = signs.clone();
-    move |peer, _| signs.multiplexing(*peer)
+    move |peer, _| signs.watcher((*peer, None))
 }
 
 /// Adds relayed circuits to a transport.

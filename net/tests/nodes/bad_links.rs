@@ -180,3 +180,24 @@ async fn a_slow_line_that_is_busy_is_not_taken_for_dead() {
         node.close().await;
     }
 }
+
+/// A frame had 30 s, and was then sent again, for ever. Its sender also heard nothing, and took the connection for dead.
+#[tokio::test(flavor = "multi_thread")]
+async fn frames_outlast_all_timeouts_while_a_slow_line_moves() {
+    let time = Duration::from_secs(4);
+    let start = || {
+        let mut setup = Setup::new();
+        (setup.settings.patience, setup.settings.heartbeat) = (Some(time), Duration::from_millis(750));
+        setup.start()
+    };
+    let (hub, phone) = (start().await, start().await);
+    // Together they exceed the window of a stream, so the writer waits too.
+    for key in ["picture", "sound"] {
+        let text: String = random(250_000).into_iter().map(|byte| char::from(b' ' + byte % 95)).collect();
+        phone.replica.all_saved(Some(phone.put(key, &text))).await.expect("in memory");
+    }
+    let road = Forwarder::slow(&hub.address(), Duration::from_millis(150)).await;
+    let peer = phone.network.dial(road.address.clone()).await.expect("it connects");
+    let report = phone.replica.sync_with(peer, time).await.expect("one stream is enough");
+    assert_eq!((report.rows_out, hub.status().rows), (2, 2));
+}

@@ -213,6 +213,7 @@ fn a_slow_bulk_gives_way_where_another_peer_waits() {
             pair.engines[1].handle(now, Input::Received { session: SessionId(1), frame });
         }
         let now = Now { mono_ms: 62_000, ..NOW };
+        pair.engines[1].extend_download(now, |_| waits);
         pair.engines[1].handle(now, Input::Tick);
         assert_eq!(pair.engines[1].stats().bulk_aborted, u64::from(waits));
         // Regression: the slot went to the first peer that answered, which was the slow peer again.
@@ -228,6 +229,13 @@ fn a_slow_bulk_gives_way_where_another_peer_waits() {
             })
         };
         assert!(!waits || [is_asked(1), is_asked(2)] == [false, true]);
+        // Regression: on a slow line each chunk came too late, so the snapshot began again for ever.
+        for (seconds, is_moving) in [(100, true), (200, true), (300, false)].into_iter().filter(|_| !waits) {
+            let now = Now { mono_ms: seconds * 1000, ..NOW };
+            pair.engines[1].extend_download(now, |session| is_moving && session == SessionId(1));
+            pair.engines[1].handle(now, Input::Tick);
+            assert_eq!(pair.engines[1].stats().bulk_aborted, u64::from(!is_moving));
+        }
     }
 }
 

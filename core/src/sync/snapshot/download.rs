@@ -101,6 +101,10 @@ impl Download {
         (!self.is_complete).then_some(if has_rival { idle_at.min(slow_at) } else { idle_at })
     }
 
+    pub(crate) fn extend(&mut self, now: Now) {
+        self.timer.on_progress(now, 0);
+    }
+
     pub(crate) const fn is_complete(&self) -> bool {
         self.is_complete
     }

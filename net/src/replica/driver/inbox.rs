@@ -12,6 +12,8 @@ pub(crate) enum Inbox {
     Opened { peer: PeerId, stream: Result<Stream, String>, by_hand: bool },
     /// A frame has arrived. It occupies its place until it is handled.
     Frame { session: SessionId, frame: Vec<u8>, place: OwnedSemaphorePermit },
+    /// More of a slow frame has arrived.
+    Reading { session: SessionId },
     /// A stream has ended, or its peer has stopped reading.
     Closed { session: SessionId },
     /// Storing the membership records has finished. `frame` welcomes the peer that they admit.

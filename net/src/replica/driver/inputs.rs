@@ -14,7 +14,7 @@ use crate::host::Instant;
 use crate::network::{Hosted, Stream};
 use crate::replica::costs::{Bill, DelayReason, Meter, is_short};
 use crate::replica::state::News;
-use crate::wire::{MESH, take_edition};
+use crate::wire::{MESH, READING, take_edition};
 
 /// Streams that one peer may have open to one space. Both sides may open one at once, and a requested sync takes another.
 const STREAMS_PER_PEER: usize = 4;
@@ -41,6 +41,7 @@ pub(super) fn on_opened(out: &mut Outputs, peer: PeerId, stream: Result<Stream, 
         Ok(_) if streams.excludes(&peer) => callers.answer(&Err("this device has left the space".into())),
         // Keep the peer's stream. `close_spare` runs only when a frame arrives, and that stream may be idle.
         Ok(_) if !by_hand && streams.with(peer).any(|(session, _)| streams.mesh.is_active(*session)) => {}
+        Ok(_) if !by_hand && streams.leaves_opening_to(&peer) => streams.contacts.on_end(&peer),
         Ok(stream) => drop(begin(out, peer, Role::Initiator, stream, callers)),
         Err(error) => {
             debug!(%peer, error, "no stream");
@@ -85,7 +86,9 @@ pub(super) fn on_frame(out: &mut Outputs, hosted: Option<&Hosted>, session: Sess
     }
     let Some(meter) = stats(out).map(|stats| Meter::begin(&frame, &stats)) else { return };
     let mut is_for_engine = false;
-    if let [MESH, message @ ..] = &frame[..] {
+    if frame == READING {
+        out.streams.on_progress(session);
+    } else if let [MESH, message @ ..] = &frame[..] {
         #[cfg(not(target_family = "wasm"))]
         super::joining::take(&out.streams, session, &frame);
         out.gossip.on_mesh(&mut out.streams, session, message);

@@ -1,7 +1,6 @@
 //! One stream with one peer: a reader task, a writer task, and their queues to the loop.
 //!
 //! [`super::outbox`] bounds the outgoing queue. The incoming queue is bounded in bytes, over all streams of a replica.
-//! A peer that takes too long for a frame is disconnected.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,11 +14,12 @@ use rejoin_core::engine::{Role, SessionId, acknowledges};
 use rejoin_core::limits::FRAME_BYTES;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
+use super::frames::{Frames, OVERDUE};
 use super::inbox::Inbox;
 use super::outbox::{Outbox, Outboxes, Queued};
 use crate::PeerId;
 use crate::host::{Instant, JoinHandle, Task, sleep, sleep_until, spawn, timeout};
-use crate::network::Stream;
+use crate::network::{SlowLines, Stream};
 use crate::replica::costs::{AskDisk, is_short};
 use crate::replica::state::{Shared, Volume};
 use crate::wire::{self, Patience};
@@ -38,6 +38,8 @@ struct Room {
     unread: Arc<Semaphore>,
     /// For frames that wait for disk space.
     held: Arc<Semaphore>,
+    /// For frames that take longer than their timeout.
+    overdue: Arc<Semaphore>,
     outboxes: Outboxes,
 }
 
@@ -45,7 +47,7 @@ impl Room {
     fn new() -> Self {
         const { assert!(FRAME_BYTES < UNREAD_BYTES, "every frame fits") };
         let [unread, held] = [(); 2].map(|()| Arc::new(Semaphore::new(UNREAD_BYTES / UNIT)));
-        Self { unread, held, outboxes: Outboxes::new() }
+        Self { unread, held, overdue: Arc::new(Semaphore::new(OVERDUE)), outboxes: Outboxes::new() }
     }
 
     async fn take(&self, frame: &[u8]) -> Option<OwnedSemaphorePermit> {
@@ -89,6 +91,7 @@ pub(super) struct Context {
     pub(super) inbox: mpsc::WeakSender<Inbox>,
     room: Room,
     pub(super) patience: Patience,
+    slow: SlowLines,
     volume: Arc<Volume>,
     disk: Option<AskDisk>,
 }
@@ -98,6 +101,7 @@ impl Context {
         Self {
             inbox,
             room: Room::new(),
+            slow: shared.slow.clone(),
             patience,
             volume: Arc::clone(&shared.volume),
             disk: shared.disk.clone(),
@@ -133,16 +137,23 @@ impl Link {
         let (from_peer, to_peer) = stream.split();
         let (outbox, queued) = context.room.outboxes.open();
         let (paused, pause) = watch::channel(Paused { until: Instant::now(), disk: false });
-        let reader = Reader {
+        let frames = Frames {
             session,
+            peer,
             inbox: context.inbox.clone(),
+            time: context.patience.frame,
+            slow: context.slow.clone(),
+            overdue: context.room.overdue.clone(),
+        };
+        let reader = Reader {
+            frames: frames.clone(),
             room: context.room.clone(),
             paused: pause,
             disk: context.disk.clone(),
             held: VecDeque::new(),
         };
-        let reader = Task::begin(reader.read(from_peer, context.patience));
-        let writer = spawn(write(session, to_peer, queued, context.inbox.clone(), context.patience));
+        let reader = Task::begin(reader.read(from_peer));
+        let writer = spawn(write(frames, to_peer, queued));
         let volume = Arc::clone(&context.volume);
         let since = Instant::now();
         let (bytes, has_answered, is_checked) = (0, false, false);
@@ -206,8 +217,7 @@ impl Link {
 
 /// The reading half of a stream.
 struct Reader {
-    session: SessionId,
-    inbox: mpsc::WeakSender<Inbox>,
+    frames: Frames,
     room: Room,
     paused: watch::Receiver<Paused>,
     disk: Option<AskDisk>,
@@ -216,23 +226,20 @@ struct Reader {
 }
 
 impl Reader {
-    async fn read(mut self, mut stream: impl futures::AsyncRead + Unpin, patience: Patience) {
-        while let Ok(Some(frame)) = self.next(&mut stream, patience).await {
+    async fn read(mut self, mut stream: impl futures::AsyncRead + Unpin) {
+        while let Ok(Some(frame)) = self.next(&mut stream).await {
             if self.take(frame).await.is_none() {
                 return;
             }
         }
-        Inbox::Closed { session: self.session }.send(&self.inbox).await;
+        self.frames.end().await;
     }
 
     /// Reads a frame. While it waits, it delivers held frames once there is disk space: the peer may send nothing until
     /// then.
-    async fn next(
-        &mut self,
-        stream: &mut (impl futures::AsyncRead + Unpin),
-        patience: Patience,
-    ) -> io::Result<Option<Vec<u8>>> {
-        let frame = wire::read(stream, FRAME_BYTES, patience.frame);
+    async fn next(&mut self, stream: &mut (impl futures::AsyncRead + Unpin)) -> io::Result<Option<Vec<u8>>> {
+        let frames = self.frames.clone();
+        let frame = frames.read(stream);
         tokio::pin!(frame);
         loop {
             tokio::select! {
@@ -292,35 +299,29 @@ impl Reader {
 
     async fn pass(&self, frame: Vec<u8>) -> Option<()> {
         let place = self.room.take(&frame).await?;
-        Inbox::Frame { session: self.session, frame, place }.send(&self.inbox).await
+        Inbox::Frame { session: self.frames.session, frame, place }.send(&self.frames.inbox).await
     }
 }
 
-async fn write(
-    session: SessionId,
-    stream: impl futures::AsyncWrite + Unpin,
-    queued: Queued,
-    inbox: mpsc::WeakSender<Inbox>,
-    patience: Patience,
-) {
+async fn write(frames: Frames, stream: impl futures::AsyncWrite + Unpin, queued: Queued) {
     let cut = queued.cut();
     let is_done = tokio::select! {
-        written = write_all(stream, queued, patience) => written.is_ok(),
+        written = write_all(&frames, stream, queued) => written.is_ok(),
         () = cut => false,
     };
     if !is_done {
         // Only the loop can stop the reader.
-        Inbox::Closed { session }.send(&inbox).await;
+        frames.end().await;
     }
 }
 
 async fn write_all(
+    frames: &Frames,
     mut stream: impl futures::AsyncWrite + Unpin,
     mut queued: Queued,
-    patience: Patience,
 ) -> io::Result<()> {
     while let Some(waiting) = queued.next().await {
-        wire::write_within(&mut stream, &waiting.frame, queued.is_empty(), patience.frame).await?;
+        frames.write(&mut stream, &waiting.frame, queued.is_empty()).await?;
     }
     // An error means that the peer is already gone. `Link::close` sets the timeout.
     let _ = stream.close().await;

@@ -38,7 +38,7 @@ fn tag(peer: &PeerId) -> Tag {
     peer.to_bytes().last_chunk().copied().unwrap_or_default()
 }
 
-/// Follows the byte [`MESH`]. Messages of an unknown kind are ignored. `joining.rs` has the kinds 4 and 5.
+/// Follows the byte [`MESH`]. Messages of an unknown kind are ignored. `joining.rs` has the kinds 4 and 5, and `wire.rs` has 6.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Message {
     /// The peers to which the sender sends its gossip, sorted.
@@ -129,6 +129,11 @@ impl Mesh {
 
     pub(super) fn is_active(&self, session: SessionId) -> bool {
         self.neighbours.get(&session).is_some_and(|neighbour| neighbour.is_active)
+    }
+
+    /// Whether a stream is active, and its peer understands mesh frames.
+    pub(super) fn takes_frames(&self, session: SessionId) -> bool {
+        self.neighbours.get(&session).is_some_and(|neighbour| neighbour.is_active && neighbour.has_mesh)
     }
 
     pub(super) fn close(&mut self, session: SessionId, now: Instant) {

@@ -4,7 +4,7 @@
 //! timer. The engine's mutex is never held across a wait. Each file uses only those after it:
 //!
 //! ```text
-//! mod -> inputs -> handshake -> outputs -> commits, gossip, features, joining -> streams -> link, mesh, syncs, contacts -> outbox, inbox
+//! mod -> inputs -> handshake -> outputs -> commits, gossip, features, joining -> streams -> link, mesh, syncs, contacts -> frames, outbox, inbox
 //!                                  commits -> on_copy -> merging
 //! ```
 //!
@@ -13,6 +13,7 @@
 mod commits;
 mod contacts;
 mod features;
+mod frames;
 mod gossip;
 mod handshake;
 mod inbox;
@@ -301,6 +302,7 @@ impl Driver {
                 inputs::on_frame(out, self.hosted.as_ref(), session, frame);
                 drop(place);
             }
+            Inbox::Reading { session } => out.streams.on_reading(session),
             Inbox::Closed { session } => out.streams.end(session),
             #[cfg(not(target_family = "wasm"))]
             Inbox::Kept { session, frame, kept } => {
@@ -388,6 +390,7 @@ impl Driver {
             // A peer that has been gone for long is no longer reported as missing.
             self.out.shared.publish_sightings();
         }
+        self.out.streams.extend_download();
         self.out.shared.input(Input::Tick);
     }
 

@@ -135,6 +135,37 @@ impl Streams {
         self.send(session, frame)
     }
 
+    /// A slow frame has made progress, in either direction.
+    pub(super) fn on_progress(&self, session: SessionId) {
+        if let Some(peer) = self.peer(session).filter(|_| self.mesh.is_active(session)) {
+            self.shared.slow.on_progress(peer);
+        }
+    }
+
+    /// The same for a frame that this side reads. Its sender is told.
+    pub(super) fn on_reading(&mut self, session: SessionId) {
+        self.on_progress(session);
+        if self.mesh.takes_frames(session) {
+            self.send(session, crate::wire::READING.to_vec());
+        }
+    }
+
+    /// On a slow line only the dialler opens streams. Two that cross would each carry all data.
+    pub(super) fn leaves_opening_to(&self, peer: &PeerId) -> bool {
+        self.shared.slow.has_moved(peer, self.context.patience.greeting)
+            && self.shared.state().peers.connected.get(peer).is_some_and(|it| !it.we_dialled && !it.sleeps)
+    }
+
+    /// Keeps a snapshot from timing out on a slow line.
+    pub(super) fn extend_download(&self) {
+        let (shared, time) = (&self.shared, self.context.patience.frame);
+        if let Some(engine) = &mut shared.state().engine {
+            engine.extend_download(shared.clock.now(), |session| {
+                self.peer(session).is_some_and(|peer| shared.slow.has_moved(&peer, time))
+            });
+        }
+    }
+
     /// Whether the stream needs no handshake, or has finished it.
     pub(super) fn has_passed(&self, session: SessionId) -> bool {
         self.gates.get(&session).is_none_or(Gate::has_passed)

@@ -114,7 +114,8 @@ impl Replica {
         let joining = Joining::new(is_joining, &engine);
         let features = Features::new(edition, config.lease.is_some());
         let state = State::new(engine, closed, elsewhere, features, joining);
-        let shared = Arc::new(Shared::new(config.space, state, disk, dormant));
+        let slow = network.as_ref().map(|network| network.routes.slow.clone()).unwrap_or_default();
+        let shared = Arc::new(Shared::new(config.space, state, disk, dormant, slow));
         shared.state().apply_members(shared.clock.now());
         // The status may be read before the loop has run. A page reads the features when it meets a peer.
         #[cfg(not(target_family = "wasm"))]

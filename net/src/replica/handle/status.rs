@@ -203,7 +203,7 @@ impl Replica {
 
     /// Syncs with a connected peer on a new stream, until both have the same root.
     ///
-    /// A call during a running sync waits for the next one. It fails if no row is transferred and no commit runs for
+    /// A call during a running sync waits for the next one. It fails if no data is transferred and no commit runs for
     /// `patience`.
     pub async fn sync_with(&self, peer: PeerId, patience: Duration) -> Result<SyncReport, String> {
         let mut asked = pin!(ask(&self.inbox, |report| Inbox::Sync { peer, report }));
@@ -214,7 +214,8 @@ impl Replica {
             }
             let state = self.shared.state();
             let rows = state.rows_on(|of| *of == peer);
-            if rows == before && !state.engine.as_ref().is_some_and(|engine| engine.is_saving()) {
+            let has_moved = rows != before || self.shared.slow.has_moved(&peer, patience);
+            if !has_moved && !state.engine.as_ref().is_some_and(|engine| engine.is_saving()) {
                 let seconds = patience.as_secs();
                 return Err(format!(
                     "the sync made no progress for {seconds} s; the data received so far is kept: try again"
@@ -232,6 +233,11 @@ impl Replica {
     /// Returns how many rows the open streams have sent and received: the progress of a sync.
     pub fn carried(&self) -> u64 {
         self.shared.state().rows_on(|_| true)
+    }
+
+    /// Whether a slow line to one of its peers has moved data within this time. [`Self::carried`] counts only whole frames.
+    pub fn has_slow_progress(&self, within: Duration) -> bool {
+        self.shared.state().sessions.values().any(|peer| self.shared.slow.has_moved(peer, within))
     }
 
     /// Whether it was opened with [`Self::join`], and no peer's data has arrived yet.

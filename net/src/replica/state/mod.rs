@@ -31,6 +31,7 @@ use super::traces::Writers;
 use crate::PeerId;
 use crate::clock::Clock;
 use crate::features::Outdated;
+use crate::network::SlowLines;
 use features::Features;
 use joining::Joining;
 use membership::{Closed, Membership};
@@ -362,6 +363,7 @@ pub(crate) struct Shared {
     /// Identifies the membership records that were stored last.
     kept_members: Mutex<[u8; 32]>,
     pub(crate) volume: Arc<Volume>,
+    pub(crate) slow: SlowLines,
     pub(crate) disk: Option<AskDisk>,
     /// Wakes the loop to drain the engine.
     pub(crate) wake: Notify,
@@ -382,7 +384,13 @@ pub(crate) struct StateGuard<'a> {
 }
 
 impl Shared {
-    pub(crate) fn new(space: SpaceId, state: State, disk: Option<AskDisk>, dormant: bool) -> Self {
+    pub(crate) fn new(
+        space: SpaceId,
+        state: State,
+        disk: Option<AskDisk>,
+        dormant: bool,
+        slow: SlowLines,
+    ) -> Self {
         let (clock, state, wake) = (Clock::new(), Mutex::new(state), Notify::new());
         let (holder, volume, dormant) = (AtomicU64::new(0), Arc::default(), AtomicBool::new(dormant));
         let (kept_members, is_over) = (Mutex::default(), AtomicBool::default());
@@ -393,6 +401,7 @@ impl Shared {
             holder,
             kept_members,
             volume,
+            slow,
             disk,
             wake,
             dormant,
