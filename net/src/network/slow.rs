@@ -17,7 +17,7 @@ const KEPT: Duration = Duration::from_secs(120);
 /// A lost packet can silence a line with full queues for this long.
 const GAP: Duration = Duration::from_secs(30);
 /// A line is congested once it has been slow for this long. A fast line that is cut within a frame looks slow only once.
-#[cfg(feature = "libp2p")]
+#[cfg(all(feature = "libp2p", not(target_family = "wasm")))]
 const CONGESTED: Duration = Duration::from_secs(3);
 
 /// The first and the last progress, without a [`GAP`] between them.
@@ -47,7 +47,7 @@ impl SlowLines {
     }
 
     /// Whether silence may only be a [`GAP`].
-    #[cfg(feature = "libp2p")]
+    #[cfg(all(feature = "libp2p", not(target_family = "wasm")))]
     pub(crate) fn is_congested(&self, peer: &PeerId) -> bool {
         self.all().get(peer).is_some_and(|it| it.last - it.first >= CONGESTED && it.last.elapsed() < GAP)
     }

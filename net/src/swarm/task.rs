@@ -173,7 +173,8 @@ impl Task {
 
     fn tick(&mut self) {
         for (peer, connection) in self.connections.check() {
-            // With several connections, the progress may be on another one.
+            // With several connections, the progress may be on another one. In a page, another module sees the progress.
+            #[cfg(not(target_family = "wasm"))]
             if self.routes.slow.is_congested(&peer) && self.connections.ids(&peer).len() == 1 {
                 continue;
             }

@@ -124,7 +124,10 @@ pub(super) fn on_stored(streams: &mut Streams, session: SessionId, welcome: Vec<
 pub(super) fn refuse_silent(out: &mut Outputs) {
     let Streams { links, gates, context, .. } = &out.streams;
     let is_late = |session: &SessionId| {
-        links.get(session).is_some_and(|link| link.since.elapsed() > context.patience.frame)
+        let time = context.patience.frame;
+        links
+            .get(session)
+            .is_some_and(|link| link.since.elapsed() > time && !out.shared.slow.has_moved(&link.peer, time))
     };
     let silent = gates.iter().filter(|(session, gate)| !gate.has_passed() && is_late(session));
     for session in silent.map(|(session, _)| *session).collect::<Vec<_>>() {
