@@ -88,6 +88,7 @@ impl<S: Store> Space<S> {
             }
             has_news |= self.resume_after_merge()?;
             self.apply_removals()?;
+            self.intake.timeouts = 0;
             self.stats.bulk_committed += 1;
             self.stats.tail_deltas += merge.tail_deltas;
             self.stats.concurrent_rows += merged.concurrent_rows;

@@ -42,6 +42,7 @@ mod scans;
 mod side;
 mod signed;
 mod tokens;
+mod two_hubs;
 mod typing;
 mod undo;
 mod waiting;

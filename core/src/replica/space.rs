@@ -88,6 +88,8 @@ pub(crate) struct SnapshotIntake {
     /// Something that arrived during a merge was dropped, so peers must send again.
     pub(crate) has_dropped: bool,
     pub(crate) permit: RemovalPermit,
+    /// Downloads that have timed out since the last merge.
+    pub(crate) timeouts: u8,
 }
 
 pub(crate) struct PlannedMerge {

@@ -15,6 +15,9 @@ use crate::sync::message::{Key, Message, VectorEntry, YouWere};
 use crate::sync::session::forks::Forks;
 use crate::sync::session::names::Names;
 
+/// The most entries in [`Peer::ahead`]. Further ones only cost bytes.
+const AHEAD: usize = 256;
+
 #[derive(Default)]
 pub(crate) struct Peer {
     pub(in crate::sync) has_greeted: bool,
@@ -24,6 +27,8 @@ pub(crate) struct Peer {
     pub(in crate::sync) first_entries: Vec<VectorEntry>,
     /// What the peer certainly has, or will have once it settles the frames in flight.
     pub(in crate::sync) vector: VersionVector,
+    /// Entries since its last hello that reach beyond the heads here. Those deltas may arrive from another peer first.
+    pub(in crate::sync) ahead: Vec<VectorEntry>,
     /// The hello and the whole vector have arrived.
     pub(in crate::sync) has_vector: bool,
     /// The peer's last hello has a history of the own id that was not written here. No data is exchanged until that is resolved.
@@ -102,6 +107,24 @@ impl Peer {
                 replies.push(Message::YouWere(YouWere::of(&replica, head)));
             }
         }
+        let ahead = entries.iter().filter(|entry| !names.is_covered(entry, &space.durable.heads));
+        self.ahead.extend(ahead.take(AHEAD - self.ahead.len()));
         Ok(replies)
+    }
+
+    /// Extends the peer's vector by the deltas that it had announced, and that have arrived here since.
+    pub(crate) fn catch_up<S: Store>(&mut self, space: &Space<S>, names: &mut Names, key: Key) {
+        self.ahead.retain(|entry| {
+            let Some(&replica) = names.current(space, key).get(&entry.replica) else { return true };
+            let Some(head) = space.durable.heads.get(&replica) else { return true };
+            // The next hello settles each doubt about a history.
+            let may_differ =
+                entry.forked() || head.forked || head.passes(entry.seq(), &entry.chain) == Some(false);
+            if may_differ || space.replica() == Some(replica) {
+                return false;
+            }
+            self.vector.observe(replica, entry.seq().min(head.seq));
+            head.seq < entry.seq()
+        });
     }
 }

@@ -24,6 +24,8 @@ use crate::sync::table::BulkEntry;
 const IDLE_MS: u64 = 30_000;
 /// The same for a slow download, if another peer is waiting.
 const SLOW_MS: u64 = 2 * IDLE_MS;
+/// Each timeout doubles that, up to this many times. If all peers are slow, the cause is the own line.
+const DOUBLINGS: u8 = 4;
 
 pub(crate) struct Download {
     pub(crate) session: SessionId,
@@ -50,8 +52,9 @@ pub(crate) struct Download {
 
 struct Timer {
     idle_at: u64,
-    /// When the download yields to a waiting peer. Each byte adds a millisecond, up to a minute ahead.
+    /// When the download yields to a waiting peer. Each byte adds a millisecond, up to `slow_ms` ahead.
     slow_at: u64,
+    slow_ms: u64,
     /// Another peer has offered a snapshot.
     has_rival: bool,
 }
@@ -59,16 +62,12 @@ struct Timer {
 impl Timer {
     fn on_progress(&mut self, now: Now, bytes: usize) {
         self.idle_at = now.mono_ms + IDLE_MS;
-        self.slow_at = (self.slow_at + bytes as u64).min(now.mono_ms + SLOW_MS);
+        self.slow_at = (self.slow_at + bytes as u64).min(now.mono_ms + self.slow_ms);
     }
 }
 
 impl Download {
     /// `staged` has the dots that the request reports as already staged.
-    #[cfg_attr(
-        not(feature = "planted"),
-        expect(unused_variables, reason = "only a planted fault reads the space")
-    )]
     pub(crate) fn new<S: Store>(
         space: &Space<S>,
         now: Now,
@@ -77,11 +76,17 @@ impl Download {
         staged: DotRuns,
         deep: bool,
     ) -> Self {
+        let slow_ms = SLOW_MS << space.intake.timeouts.min(DOUBLINGS);
         Self {
             session,
             round,
             deep,
-            timer: Timer { idle_at: now.mono_ms + IDLE_MS, slow_at: now.mono_ms + SLOW_MS, has_rival: false },
+            timer: Timer {
+                idle_at: now.mono_ms + IDLE_MS,
+                slow_at: now.mono_ms + slow_ms,
+                slow_ms,
+                has_rival: false,
+            },
             frames: 0,
             chunks: Chunks::new(staged),
             trailer: Trailer::default(),
@@ -97,7 +102,7 @@ impl Download {
 
     /// When an incomplete download is aborted. A slow one yields to a waiting peer, because its sender may only want to block others.
     pub(crate) fn deadline(&self) -> Option<u64> {
-        let Timer { idle_at, slow_at, has_rival } = self.timer;
+        let Timer { idle_at, slow_at, has_rival, .. } = self.timer;
         (!self.is_complete).then_some(if has_rival { idle_at.min(slow_at) } else { idle_at })
     }
 

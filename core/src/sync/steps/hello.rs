@@ -24,6 +24,7 @@ impl Session {
         }
         self.peer.has_greeted = true;
         self.peer.hellos += 1;
+        self.peer.ahead.clear();
         self.peer.is_volatile = hello.state.forgets;
         if hello.reply {
             self.schedule.on_answered();

@@ -30,6 +30,8 @@ impl Session {
         while let Some(until) = self.outbox.pending_until(cx.space.durable.log.next, cx.push)
             && self.may_send(cx)
         {
+            let key = self.key()?;
+            self.peer.catch_up(cx.space, &mut self.names, key);
             // The log may have been trimmed past a slow peer, or a merged snapshot may have added dots that it never held.
             if !cx.space.log_covers(&self.peer.vector) {
                 return self.offer_snapshot(cx);
