@@ -27,6 +27,7 @@ const SENDING: Duration = Duration::from_millis(10);
 /// A request for a stream. Even a refusal shows that the connection lives.
 struct Probe {
     answer: oneshot::Receiver<Result<Stream, String>>,
+    sent: Instant,
     /// Set when another connection of the peer has answered.
     deadline: Option<Instant>,
 }
@@ -56,7 +57,8 @@ impl Quic {
             if self.connections.contains(&id) && self.unanswered(peer, id).is_none() {
                 let (answer, answered) = oneshot::channel();
                 swarm.behaviour_mut().streams.open(peer, id, Open { purpose: Purpose::Call, answer });
-                self.probes.insert((peer, id), Probe { answer: answered, deadline: None });
+                self.probes
+                    .insert((peer, id), Probe { answer: answered, sent: Instant::now(), deadline: None });
             }
         }
     }
@@ -77,9 +79,9 @@ impl Quic {
         }
     }
 
-    /// Whether a connection has been silent while another one answered.
-    pub(super) fn is_suspect(&mut self, peer: PeerId, id: ConnectionId) -> bool {
-        self.unanswered(peer, id).is_some_and(|probe| probe.deadline.is_some())
+    /// Whether a connection has left its probe unanswered for longer than `time`.
+    pub(super) fn is_silent(&mut self, peer: PeerId, id: ConnectionId, time: Duration) -> bool {
+        self.unanswered(peer, id).is_some_and(|probe| probe.sent.elapsed() > time)
     }
 
     /// Returns the connections whose probes have just failed.

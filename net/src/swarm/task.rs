@@ -328,7 +328,12 @@ impl Task {
                 self.listeners.on_expired(&mut self.swarm, &addresses);
                 self.listeners.on_closed(listener_id, reason);
             }
-            SwarmEvent::ConnectionEstablished { peer_id, connection_id, endpoint, .. } => {
+            SwarmEvent::ConnectionEstablished {
+                peer_id, connection_id, endpoint, established_in, ..
+            } => {
+                #[cfg(not(target_family = "wasm"))]
+                self.make_room(peer_id, established_in);
+                let _ = established_in;
                 self.on_connected(peer_id, connection_id, &endpoint);
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
@@ -442,8 +447,6 @@ impl Task {
             inner: false,
             sleeps: false,
         };
-        #[cfg(not(target_family = "wasm"))]
-        self.make_room(peer);
         if self.is_spare(&peer, &connected) {
             self.swarm.close_connection(connection);
         } else if we_dialled || self.connections.has(&peer) || self.admit(peer, connection) {
@@ -462,11 +465,12 @@ impl Task {
     }
 
     /// A program that starts often can leave dead connections faster than their probes fail.
+    /// A live one would have answered during the handshake of the new one.
     #[cfg(not(target_family = "wasm"))]
-    fn make_room(&mut self, peer: PeerId) {
+    fn make_room(&mut self, peer: PeerId, handshake: Duration) {
         let all = self.connections.ids(&peer);
         if all.len() >= PER_PEER
-            && let Some(silent) = all.into_iter().find(|id| self.quic.is_suspect(peer, *id))
+            && let Some(silent) = all.into_iter().find(|id| self.quic.is_silent(peer, *id, handshake))
         {
             self.close(peer, silent);
         }

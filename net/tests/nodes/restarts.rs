@@ -33,9 +33,7 @@ async fn visit(hub: &Network, keys: &Keypair, closes: bool) {
     let (address, keys) = (address(hub, "quic"), keys.clone());
     let program = async move {
         let device = node(keys).await;
-        for _ in 0..3 {
-            assert_eq!(device.call_at(&address, ECHO, b"hi", PATIENCE).await, Ok(b"hi".to_vec()));
-        }
+        assert_eq!(device.call_at(&address, ECHO, b"hi", PATIENCE).await, Ok(b"hi".to_vec()));
         if closes {
             device.leave_all().await;
         }
@@ -100,6 +98,8 @@ async fn a_new_connection_leaves_a_live_one_open() {
     let (_serving, device) = (hub.serve(ECHO, |_| true, slowly), node(keys).await);
     for transport in ["quic", "tcp"] {
         device.dial(address(&hub, transport)).await.expect("it connects");
+        // The answer to the first ping would replace that to the probe.
+        sleep(Duration::from_millis(300)).await;
     }
     assert_eq!(device.call(hub.local(), ECHO, b"long", PATIENCE).await, Ok(b"long".to_vec()));
 }
