@@ -140,27 +140,27 @@ impl Task {
             #[cfg(not(target_family = "wasm"))]
             let tick = tick.into_iter().chain(self.listeners.sockets.due()).min();
             tokio::select! {
-                            command = self.orders.commands.recv() => match command {
-                                Some(Command::Close { answer }) => {
-                                    self.send_last().await;
-            #[cfg(not(target_family = "wasm"))]
-            self.quic.close(&mut self.swarm).await;
-                                    drop(self);
-                                    let _ = answer.send(());
-                                    return;
-                                }
-                                Some(command) => self.carry_out(command),
-                                None => return,
-                            },
-                            Some((peer, open)) = self.orders.opens.recv() => self.open(peer, open),
-                            event = self.swarm.select_next_some() => self.on_event(event),
-                            (full, retry) = self.door.refusal() => self.on_refusal(full, retry),
-                            () = self.routes.changed.notified() => {
-                                self.topics.follow(&mut self.swarm.behaviour_mut().gossip, &self.routes);
-                            }
-                            () = until(due) => self.dial_due(),
-                            () = until(tick) => self.tick(),
-                        }
+                command = self.orders.commands.recv() => match command {
+                    Some(Command::Close { answer }) => {
+                        self.send_last().await;
+                        #[cfg(not(target_family = "wasm"))]
+                        self.quic.close(&mut self.swarm).await;
+                        drop(self);
+                        let _ = answer.send(());
+                        return;
+                    }
+                    Some(command) => self.carry_out(command),
+                    None => return,
+                },
+                Some((peer, open)) = self.orders.opens.recv() => self.open(peer, open),
+                event = self.swarm.select_next_some() => self.on_event(event),
+                (full, retry) = self.door.refusal() => self.on_refusal(full, retry),
+                () = self.routes.changed.notified() => {
+                    self.topics.follow(&mut self.swarm.behaviour_mut().gossip, &self.routes);
+                }
+                () = until(due) => self.dial_due(),
+                () = until(tick) => self.tick(),
+            }
         }
     }
 
