@@ -164,7 +164,9 @@ impl<S: Store> Engine<S> {
             self.download.as_ref().filter(|download| download.deadline().is_some_and(|at| at <= now))
         {
             let id = download.session;
-            self.space.intake.timeouts = self.space.intake.timeouts.saturating_add(1);
+            if download.yields_until(self.now).is_some() {
+                self.space.intake.timeouts = self.space.intake.timeouts.saturating_add(1);
+            }
             self.with_session(id, &mut |session, cx| {
                 session.abort_download(cx);
                 Ok(())

@@ -88,7 +88,7 @@ pub(crate) struct SnapshotIntake {
     /// Something that arrived during a merge was dropped, so peers must send again.
     pub(crate) has_dropped: bool,
     pub(crate) permit: RemovalPermit,
-    /// Downloads that have timed out since the last merge.
+    /// Downloads that have timed out while another peer waited, since the last merge.
     pub(crate) timeouts: u8,
 }
 

@@ -49,18 +49,33 @@ fn a_device_sends_the_slower_hub_only_what_that_lacks() {
     }
 }
 
-/// On a slow line no chunk came within a minute, so the hubs took turns for ever.
-#[test]
-fn each_snapshot_that_times_out_gives_the_next_one_more_time() {
+/// The seconds at which a download is aborted, if no data arrives. The second hub connects at `second_at`.
+/// From then on, the line counts as slow instead of stuck.
+fn aborts(second_at: u64, end: u64) -> Vec<u64> {
     let (mut pair, mut aborted_at) = (apart(0), Vec::new());
-    (1..=2).for_each(|session| connect(&mut pair, session));
-    for seconds in 0..500 {
+    connect(&mut pair, 1);
+    for seconds in 0..end {
+        if seconds == second_at {
+            connect(&mut pair, 2);
+        }
         let (now, before) =
             (Now { mono_ms: seconds * 1000 + 1, ..NOW }, pair.engines[1].stats().bulk_aborted);
-        pair.engines[1].extend_download(now, |_| true);
+        pair.engines[1].extend_download(now, |_| seconds >= second_at);
         pair.engines.iter_mut().for_each(|engine| engine.handle(now, Input::Tick));
         carry(&mut pair, now, |_, _, message| message.is_data());
         aborted_at.extend((pair.engines[1].stats().bulk_aborted > before).then_some(seconds));
     }
-    assert_eq!(aborted_at, [60, 180, 420]);
+    aborted_at
+}
+
+/// On a slow line no chunk came within a minute, so the hubs took turns for ever.
+#[test]
+fn each_snapshot_that_times_out_gives_the_next_one_more_time() {
+    assert_eq!(aborts(0, 3000), [60, 180, 420, 900, 1860, 2820]);
+}
+
+/// A peer that stalled while it was alone could then block the next peer for 16 minutes.
+#[test]
+fn timeouts_without_a_waiting_peer_give_no_more_time() {
+    assert_eq!(aborts(130, 200), [30, 60, 90, 120, 180]);
 }

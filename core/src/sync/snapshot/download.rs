@@ -24,7 +24,7 @@ use crate::sync::table::BulkEntry;
 const IDLE_MS: u64 = 30_000;
 /// The same for a slow download, if another peer is waiting.
 const SLOW_MS: u64 = 2 * IDLE_MS;
-/// Each timeout doubles that, up to this many times. If all peers are slow, the cause is the own line.
+/// Each switch to a waiting peer doubles that, up to this many times. If all peers are slow, this device's line is the cause.
 const DOUBLINGS: u8 = 4;
 
 pub(crate) struct Download {
