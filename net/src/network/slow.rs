@@ -1,4 +1,4 @@
-//! Tells a slow line from a stuck stream.
+//! Distinguishes a slow line from a stuck stream.
 //!
 //! All streams with a peer share one line, so a frame can wait for minutes behind others. A timeout would then only cause the
 //! frame to be sent again, for ever. So timeouts wait while any frame on that line makes progress, in either direction.
@@ -46,7 +46,7 @@ impl SlowLines {
         self.all().get(peer).is_some_and(|it| it.last.elapsed() < within)
     }
 
-    /// Whether silence may only be a [`GAP`].
+    /// Whether the line has been slow for a while, so that silence need not mean a dead connection.
     #[cfg(all(feature = "libp2p", not(target_family = "wasm")))]
     pub(crate) fn is_congested(&self, peer: &PeerId) -> bool {
         self.all().get(peer).is_some_and(|it| it.last - it.first >= CONGESTED && it.last.elapsed() < GAP)

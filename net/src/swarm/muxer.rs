@@ -132,3 +132,21 @@ impl<C: AsyncWrite + Unpin> AsyncWrite for Watched<C> {
         Pin::new(&mut self.connection).poll_close(cx)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use futures::AsyncWriteExt;
+    use futures::io::BufWriter;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_buffer_below_gathers_at_most_one_piece() {
+        let buffer = BufWriter::with_capacity(8 * PIECE, Vec::new());
+        let mut watched = Signs::default().watcher((PeerId::random(), None)).watch(buffer);
+        for sent in [0, 0, PIECE, PIECE, 2 * PIECE] {
+            watched.write_all(&[7; PIECE / 2]).await.expect("memory takes it");
+            assert_eq!(watched.connection.get_ref().len(), sent);
+        }
+    }
+}

@@ -17,7 +17,7 @@ use crate::host::{Instant, sleep, timeout};
 use crate::network::Stream;
 use crate::network::address::{Transport, is_relayed};
 
-/// How much longer than another connection of its peer a live one may take to answer, besides two round trips.
+/// Once another connection of the peer has answered, a probe gets this time plus two round trips.
 const SLACK: Duration = Duration::from_secs(1);
 /// The limit for closing all connections. That needs no answer from a peer.
 const CLOSING: Duration = Duration::from_secs(1);

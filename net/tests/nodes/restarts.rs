@@ -98,7 +98,7 @@ async fn a_new_connection_leaves_a_live_one_open() {
     let (_serving, device) = (hub.serve(ECHO, |_| true, slowly), node(keys).await);
     for transport in ["quic", "tcp"] {
         device.dial(address(&hub, transport)).await.expect("it connects");
-        // The answer to the first ping would replace that to the probe.
+        // Lets the first ping finish. Its answer would cancel the probe.
         sleep(Duration::from_millis(300)).await;
     }
     assert_eq!(device.call(hub.local(), ECHO, b"long", PATIENCE).await, Ok(b"long".to_vec()));
