@@ -1,12 +1,14 @@
 //! A storage backend between redb and the file, which can buffer writes without redb noticing.
 //!
-//! While it is buffering, all writes stay in memory, and reads see them on top of the file. This gives three
+//! While it is buffering, all writes stay in memory, and reads see them on top of the file. This gives four
 //! guarantees:
 //!
 //! * **Nothing is written before the store is recognised.** redb writes during opening: repairs and an "in use" flag.
 //!   So a store is opened and inspected while buffering. A rejected file stays untouched. For an accepted one,
 //!   [`BufferedBackend::write_through`] replays the writes and syncs in order. A crash then leaves only states that redb
 //!   itself could have left.
+//! * **A store that is only read stays unchanged.** The replay can be [deferred](BufferedBackend::defer) until the first
+//!   commit. That saves the eight fsyncs of opening and closing.
 //! * **Reads continue after a write fails.** redb refuses all access after one failed write. So the backend buffers
 //!   from then on and reports success to redb. Every commit must check [`BufferedBackend::failure`]. The current
 //!   snapshot stays readable, because a commit never overwrites its pages.
@@ -41,6 +43,8 @@ struct Inner {
     buffer: RwLock<Option<Buffer>>,
     /// Serializes writes, so that none reaches the file after a failed one. Reads do not take this lock.
     order: Mutex<()>,
+    /// Whether the store was accepted, and its buffered writes wait for the first commit. Cleared under `order`.
+    is_deferred: AtomicBool,
     failure: OnceLock<StoreError>,
     /// If set, all reads and writes through this backend fail.
     is_given_up: AtomicBool,
@@ -50,21 +54,26 @@ impl BufferedBackend {
     /// Creates a backend that buffers all writes.
     pub(super) fn buffering(disk: &Arc<Disk>) -> io::Result<Self> {
         let buffer = RwLock::new(Some(Buffer { log: Some(Vec::new()), ..Buffer::above(disk)? }));
-        let (order, failure, is_given_up) = (Mutex::new(()), OnceLock::new(), AtomicBool::new(false));
-        Ok(Self(Arc::new(Inner { disk: Arc::clone(disk), buffer, order, failure, is_given_up })))
+        let (order, is_deferred, failure, is_given_up) = Default::default();
+        Ok(Self(Arc::new(Inner { disk: Arc::clone(disk), buffer, order, is_deferred, failure, is_given_up })))
     }
 
-    /// Writes the buffered changes to the file, and passes later ones through. After an error, it keeps buffering
-    /// permanently.
+    /// Accepts the store. The file stays unchanged until [`Self::write_through`].
+    pub(super) fn defer(&self) {
+        self.0.is_deferred.store(true, Ordering::Release);
+    }
+
+    /// Writes deferred changes to the file, and passes later ones through. After an error, it keeps buffering permanently.
     pub(super) fn write_through(&self) -> Result<(), StoreError> {
-        let mut buffer = self.0.buffer.write().unwrap_or_else(PoisonError::into_inner);
-        let log = buffer.as_mut().and_then(|buffer| buffer.log.take()).unwrap_or_default();
-        for change in log {
-            if let Err(error) = self.0.disk.apply(&change) {
-                return Err(self.fail(io_error(&error)));
-            }
+        let _order = self.0.order.lock().unwrap_or_else(PoisonError::into_inner);
+        if self.0.is_deferred.swap(false, Ordering::AcqRel) {
+            // Reads go on during the replay.
+            let buffer = || self.0.buffer.write().unwrap_or_else(PoisonError::into_inner);
+            let log = buffer().as_mut().and_then(|buffer| buffer.log.take()).unwrap_or_default();
+            let replayed = log.iter().try_for_each(|change| self.0.disk.apply(change));
+            replayed.map_err(|error| self.note_failure(io_error(&error)))?;
+            *buffer() = None;
         }
-        *buffer = None;
         Ok(())
     }
 
@@ -73,8 +82,17 @@ impl BufferedBackend {
         self.0.failure.get().cloned()
     }
 
-    /// Starts to buffer permanently, and returns the first failure.
+    /// Starts to buffer permanently, and returns the first failure. An accepted file stays marked as in use.
     pub(super) fn fail(&self, error: StoreError) -> StoreError {
+        let first = self.note_failure(error);
+        if self.0.is_deferred.load(Ordering::Acquire) {
+            // Without the mark, the next reader finds the damage again.
+            let _ = self.write_through();
+        }
+        first
+    }
+
+    fn note_failure(&self, error: StoreError) -> StoreError {
         self.0.failure.get_or_init(|| error).clone()
     }
 
@@ -105,7 +123,7 @@ impl BufferedBackend {
         if !is_buffering && self.failure().is_none() {
             match self.0.disk.apply(&change) {
                 Ok(()) => return Ok(()),
-                Err(error) => self.fail(io_error(&error)),
+                Err(error) => self.note_failure(io_error(&error)),
             };
         }
         let mut buffer = self.0.buffer.write().unwrap_or_else(PoisonError::into_inner);
@@ -140,6 +158,7 @@ impl StorageBackend for BufferedBackend {
             let mut read = pages(offset, out).filter(|(offset, _)| is_in_file(*offset));
             read.try_for_each(|(offset, page)| checksums.check(offset, page))
         });
+        drop(buffer);
         // Check after the read: the page may have been overwritten during it.
         self.in_use()?;
         // After a failure the file is never marked as closed, so the next opening verifies it.
@@ -321,6 +340,7 @@ mod tests {
             let is_shown = bytes(&read, backend.len().expect("memory")) == model;
             let read = |offset: u64, out: &mut [u8]| disk.read(offset, out);
             let is_held = bytes(&read, disk.len().expect("memory")) == untouched;
+            backend.defer();
             backend.write_through().expect("memory");
             is_shown && is_held && bytes(&read, disk.len().expect("memory")) == model
         }

@@ -24,6 +24,7 @@ pub(super) const HEADER_BYTES: usize = 320;
 pub(super) struct Disk {
     backend: Box<dyn StorageBackend>,
     closed: AtomicBool,
+    skips_syncs: AtomicBool,
     directory: Mutex<Option<Arc<DirLock>>>,
     checksums: OnceLock<Checksums>,
 }
@@ -44,8 +45,8 @@ impl Disk {
             Err(BackendError::Unsupported) => true,
             Err(error) => return Err(error.into()),
         };
-        let (closed, directory, checksums) = Default::default();
-        let disk = Self { backend: Box::new(backend), closed, directory, checksums };
+        let (closed, skips_syncs, directory, checksums) = Default::default();
+        let disk = Self { backend: Box::new(backend), closed, skips_syncs, directory, checksums };
         Ok(free.then(|| Arc::new(disk)))
     }
 
@@ -79,6 +80,7 @@ impl Disk {
         let done = match change {
             Change::Write(offset, data) => backend.write(*offset, data),
             Change::SetLen(len) => backend.set_len(*len),
+            Change::Sync if self.skips_syncs.load(Ordering::Acquire) => Ok(()),
             Change::Sync => backend.sync_data(),
         };
         match (self.checksums(), change) {
@@ -89,6 +91,15 @@ impl Disk {
             _ => {}
         }
         done
+    }
+
+    /// Skips syncs until [`Self::sync_skipped`]. Only for a file that a crash may destroy.
+    pub(super) fn skip_syncs(&self) {
+        self.skips_syncs.store(true, Ordering::Release);
+    }
+
+    pub(super) fn sync_skipped(&self) -> io::Result<()> {
+        if self.skips_syncs.swap(false, Ordering::AcqRel) { self.apply(&Change::Sync) } else { Ok(()) }
     }
 
     /// Makes the file longer, durably.

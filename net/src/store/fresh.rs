@@ -9,7 +9,7 @@ use super::error::{OpenError, io_error};
 use super::writer::Shared;
 use super::{OpenOptions, RedbStore, Writer, open, place};
 
-/// A new store under a temporary name. Dropping it deletes the file.
+/// A new store under a temporary name. Dropping it deletes the file. Its commits are durable once it is in place.
 pub struct FreshStore {
     /// `None` after the store is closed for the rename.
     store: Option<(RedbStore, Writer)>,
@@ -24,6 +24,7 @@ impl FreshStore {
     /// Fails if the file cannot be created, or if another store is being created for the same path.
     pub fn begin(path: &Path, options: &OpenOptions) -> Result<Self, OpenError> {
         let (fresh, disk) = open::fresh(path)?;
+        disk.skip_syncs();
         let mut begun = Self { store: None, fresh, path: path.to_owned() };
         let place = path.display().to_string();
         begun.store = Some(RedbStore::on(Shared::open(disk, options, &place, false)?, &place)?);

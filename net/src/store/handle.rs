@@ -49,8 +49,10 @@ impl Handle {
         Self { database: RwLock::new(Some(database)), backend, layout: Layout::Packed }
     }
 
-    pub(super) fn write_through(&self) -> Result<(), StoreError> {
-        self.backend.write_through()
+    /// Allows writes to the file. With `is_lazy`, they begin with the first transaction.
+    pub(super) fn accept(&self, is_lazy: bool) -> Result<(), StoreError> {
+        self.backend.defer();
+        if is_lazy { Ok(()) } else { self.backend.write_through() }
     }
 
     /// Calls `read` on the database, and converts panics to errors.
@@ -114,6 +116,7 @@ impl Handle {
         &self,
         work: impl FnOnce(&WriteTransaction, &BufferedBackend) -> Result<(), StoreError>,
     ) -> Result<(), StoreError> {
+        self.backend.write_through()?;
         let done = self.read(|database| {
             let mut transaction = database.begin_write()?;
             transaction.set_two_phase_commit(true);

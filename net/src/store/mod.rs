@@ -233,6 +233,7 @@ impl RedbStore {
             }
             ready.close()
         });
+        let closed = closed.and_then(|()| shared.disk.sync_skipped().map_err(|error| io_error(&error)));
         shared.disk.close();
         closed
     }

@@ -103,6 +103,7 @@ pub(super) struct Opening {
     missing: bool,
     /// Whether the file was closed cleanly, or never used.
     closed: bool,
+    is_lazy: bool,
 }
 
 impl Opening {
@@ -122,10 +123,14 @@ impl Opening {
         self.handle.tables()
     }
 
-    /// Writes the buffer out and finishes the opening. An empty disk becomes an empty store, and an older store gets its
-    /// missing tables.
+    /// Leaves a closed file unchanged until its first transaction.
+    pub(super) fn lazily(self) -> Self {
+        Self { is_lazy: self.closed, ..self }
+    }
+
+    /// Finishes the opening. An empty disk becomes an empty store, and an older store gets its missing tables.
     pub(super) fn finish(self, place: &str) -> Result<Handle, OpenError> {
-        let made = self.handle.write_through().and_then(|()| match self.count {
+        let made = self.handle.accept(self.is_lazy).and_then(|()| match self.count {
             Some(count) if self.missing => self.handle.create_tables(count),
             Some(_) => Ok(()),
             None => self.handle.create_tables(0),
@@ -179,7 +184,7 @@ fn open_database(
         0 => (None, false),
         _ => recognise(&mut handle, place).map(|(count, missing)| (Some(count), missing))?,
     };
-    Ok(Opening { handle, count, missing, closed: true })
+    Ok(Opening { handle, count, missing, closed: true, is_lazy: false })
 }
 
 /// Checks the header, and returns whether the file was closed cleanly.

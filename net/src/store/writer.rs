@@ -137,6 +137,9 @@ impl Shared {
             // redb takes the length as it finds it. Without the room, the store works as well.
             let _ = disk.extend_to(bytes);
             opening = open::look_again(&disk, options, place)?;
+        } else if opened_bytes <= options.verify_bytes {
+            // Damage in a larger file might crash its reader. Its mark then makes the next opening verify it.
+            opening = opening.lazily();
         }
         let handle = Arc::new(opening.finish(place)?);
         let current = Current { state: State::Ready(handle), unshown: false, pin: None, retired: Vec::new() };

@@ -224,3 +224,32 @@ fn a_clone_returns_its_snapshot_or_an_error() {
     }
     assert!(given_up > 0);
 }
+
+/// Regression: opening and closing took eight fsyncs, so `status` needed many seconds on a slow disk.
+#[test]
+fn a_store_that_is_only_read_stays_unchanged() {
+    let (image, script, _) = prepared(14, 3);
+    let mut run = Run::new(&image, Fault::None);
+    script.iter().for_each(|commit| run.commit(commit));
+    run.store.close().unwrap();
+    for end in [drop, |store: RedbStore| store.close().unwrap()] {
+        run.disk.fail(Fault::ChangesFrom(1));
+        let (store, _) = open(&run.disk);
+        assert!(store.was_closed() && contents(&store).unwrap() == run.durable);
+        end(store);
+        assert_eq!(run.disk.state().changes, 0);
+    }
+}
+
+#[test]
+fn a_file_is_marked_as_open_by_a_commit_by_suspected_damage_and_if_it_is_not_verified() {
+    let (image, script, _) = prepared(14, 1);
+    let is_marked = |disk: &TestDisk| !open(&TestDisk::new(disk.bytes())).0.was_closed();
+    let (mut written, suspect) = (Run::new(&image, Fault::None), Run::new(&image, Fault::None));
+    assert!(!is_marked(&written.disk));
+    written.commit(&script[0]);
+    suspect.store.leave_open();
+    let (large, options) = (TestDisk::new(image), OpenOptions { verify_bytes: 0, ..OpenOptions::default() });
+    let _open = RedbStore::open_with_backend(large.clone(), &options).unwrap();
+    assert_eq!([&written.disk, &suspect.disk, &large].map(is_marked), [true; 3]);
+}
