@@ -253,17 +253,18 @@ impl Node {
         #[cfg(not(target_family = "wasm"))]
         self.0.stores.settle();
         let mut outcome = Ok(());
+        // Report the first failure, and still close the other spaces.
+        let mut note = |closed: Result<()>| match closed {
+            // A concurrent or cancelled call has closed it.
+            Err(error @ Error::Store(_)) if error.is_node_closed() => {}
+            closed if outcome.is_ok() => outcome = closed,
+            _ => {}
+        };
+        #[cfg(not(target_family = "wasm"))]
+        self.close_spaces(&mut note).await;
+        #[cfg(target_family = "wasm")]
         for space in self.open_spaces() {
-            // Report the first failure, and still close the other spaces.
-            #[cfg(not(target_family = "wasm"))]
-            let closed = self.close_space(&space).await;
-            #[cfg(target_family = "wasm")]
-            let closed = space.close().await;
-            match closed {
-                // A concurrent or cancelled call has closed it.
-                Err(error @ Error::Store(_)) if error.is_node_closed() => {}
-                closed => outcome = outcome.and(closed),
-            }
+            note(space.close().await);
         }
         if let Some(network) = &self.0.network {
             network.leave_all().await;

@@ -6,6 +6,7 @@
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::{StreamExt, stream};
 use rejoin_core::SpaceId;
 use rejoin_net::host::{Instant, wall_ms};
 use rejoin_net::replica::Resting;
@@ -23,6 +24,8 @@ use crate::{Result, Space};
 const RETRY: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
 /// Addresses of one space that its record holds.
 const ADDRESSES: usize = 16;
+/// Spaces that a node closes at a time. Each mostly waits for the disk or for peers.
+const CLOSING: usize = 16;
 
 /// The stores of a node, open or not.
 pub(super) struct Stores {
@@ -171,8 +174,17 @@ impl Node {
         true
     }
 
+    /// Closes all spaces of a closing node, and reports each result.
+    pub(super) async fn close_spaces(&self, mut report: impl FnMut(Result<()>)) {
+        let close = |space| async move { self.close_space(&space).await };
+        let mut closing = stream::iter(self.open_spaces()).map(close).buffer_unordered(CLOSING);
+        while let Some(closed) = closing.next().await {
+            report(closed);
+        }
+    }
+
     /// Closes a space of a closing node, and records it if there is an index.
-    pub(super) async fn close_space(&self, space: &Space) -> Result<()> {
+    async fn close_space(&self, space: &Space) -> Result<()> {
         let _turn = self.take_turn(space).await;
         if self.0.stores.index.is_none() {
             return space.close().await;
