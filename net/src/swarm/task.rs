@@ -271,6 +271,8 @@ impl Task {
     }
 
     fn dial_due(&mut self) {
+        #[cfg(not(target_family = "wasm"))]
+        self.dialer.rotate(|peer| self.connections.has(peer));
         for address in self.dialer.take_due(|peer| self.connections.has(peer)) {
             let options = dial::options(&address, first_port(&address));
             let connection = options.connection_id();

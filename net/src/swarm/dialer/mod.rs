@@ -4,7 +4,8 @@
 //! lost. If more addresses are configured than are dialled at a time, they take turns.
 
 #[cfg(not(target_family = "wasm"))]
-use std::collections::BTreeSet;
+mod found;
+
 use std::time::Duration;
 
 use libp2p::swarm::{ConnectionId, DialError};
@@ -29,18 +30,15 @@ const DIALLED: usize = 256;
 const WAITING: usize = 4096;
 /// The failed dials after which an address gives its turn away. Their pauses limit the rate of dials.
 const TURN: u32 = 4;
-/// Discovery is unauthenticated, so it is limited to `FOUND` peers with `EACH` addresses. A node has one address per transport.
-#[cfg(not(target_family = "wasm"))]
-const FOUND: usize = 64;
-#[cfg(not(target_family = "wasm"))]
-const EACH: usize = 3;
 
 struct Target {
     address: Multiaddr,
     /// Whether the address was only discovered, and not also configured.
     found: bool,
-    /// Whether the local network announces it now. It does so only once.
+    /// Whether the local network announces it now.
     is_announced: bool,
+    /// Since when a discovered address has waited for its turn.
+    spare_since: Option<Instant>,
     /// The peer at this address, known from the address or from an earlier connection.
     peer: Option<PeerId>,
     dialling: Option<ConnectionId>,
@@ -57,6 +55,8 @@ pub(super) struct Dialer {
     targets: Vec<Target>,
     /// The configured addresses that are not among the targets. The last one has the next turn.
     waiting: Vec<Multiaddr>,
+    /// When spare targets get their next turns.
+    next_round: Option<Instant>,
 }
 
 impl Dialer {
@@ -64,7 +64,7 @@ impl Dialer {
     pub(super) fn keep(&mut self, address: Multiaddr) {
         let has_room = self.targets.iter().filter(|target| !target.found).count() < DIALLED;
         match self.targets.iter_mut().find(|target| target.address == address) {
-            Some(target) if has_room || !target.found => target.found = false,
+            Some(target) if has_room || !target.found => (target.found, target.spare_since) = (false, None),
             None if has_room => self.targets.push(Target::new(address, Duration::ZERO, false)),
             _ => {
                 self.waiting.retain(|other| *other != address);
@@ -115,57 +115,6 @@ impl Dialer {
         }
     }
 
-    /// Adds an address found on the local network, to be dialled after `wait`.
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) fn find(
-        &mut self,
-        address: Multiaddr,
-        wait: Duration,
-        is_connected: impl Fn(&PeerId) -> bool,
-    ) {
-        if let Some(known) = self.targets.iter_mut().find(|target| target.address == address) {
-            known.is_announced = true;
-        } else if self.make_room(peer_of(&address), is_connected) {
-            self.targets.push(Target::new(address, wait, true));
-        }
-    }
-
-    /// Makes room for a discovered address, and returns whether there is room.
-    ///
-    /// An address is announced only once, so it replaces the entry with the most failures. That is another address of
-    /// the same peer, or all addresses of another peer.
-    #[cfg(not(target_family = "wasm"))]
-    fn make_room(&mut self, peer: Option<PeerId>, is_connected: impl Fn(&PeerId) -> bool) -> bool {
-        let found = || self.targets.iter().filter(|target| target.found);
-        let peers: BTreeSet<_> = found().map(|target| target.peer).collect();
-        let is_new = !peers.contains(&peer);
-        let has_room = if is_new {
-            peers.len() < FOUND
-        } else {
-            found().filter(|target| target.peer == peer).count() < EACH
-        };
-        if has_room {
-            return true;
-        }
-        let rivals = found().filter(|target| is_new || target.peer == peer);
-        let failing = rivals.filter(|target| target.failures > 0 && !target.is_up(&is_connected));
-        let Some(worst) = failing.max_by_key(|target| target.failures) else { return false };
-        let (worst, of) = (worst.address.clone(), worst.peer);
-        self.targets.retain(|target| {
-            !target.found || if is_new { target.peer != of } else { target.address != worst }
-        });
-        true
-    }
-
-    /// Removes a discovered address that is no longer announced.
-    #[cfg(not(target_family = "wasm"))]
-    pub(super) fn lose(&mut self, address: &Multiaddr) {
-        self.targets.retain_mut(|target| {
-            target.is_announced &= target.address != *address;
-            !target.found || target.is_announced
-        });
-    }
-
     /// Returns the peer that has answered at a kept address, or that the address names.
     #[cfg(not(target_family = "wasm"))]
     pub(super) fn peer_at(&self, address: &Multiaddr) -> Option<PeerId> {
@@ -192,9 +141,10 @@ impl Dialer {
         }
     }
 
-    /// When the next dial is due.
+    /// When the next dial or round of turns is due.
     pub(super) fn due(&self, is_connected: impl Fn(&PeerId) -> bool) -> Option<Instant> {
-        self.targets.iter().filter(|target| target.wants_dial(&is_connected)).map(|target| target.next).min()
+        let dials = self.targets.iter().filter(|target| target.wants_dial(&is_connected));
+        dials.map(|target| target.next).chain(self.next_round).min()
     }
 
     /// The addresses to dial now, each to be followed by [`Self::on_dialling`] or [`Self::on_refused`].
@@ -272,6 +222,7 @@ impl Target {
             address,
             found,
             is_announced: found,
+            spare_since: None,
             peer,
             dialling: None,
             up: None,
@@ -282,7 +233,11 @@ impl Target {
     }
 
     fn wants_dial(&self, is_connected: impl Fn(&PeerId) -> bool) -> bool {
-        self.dialling.is_none() && !self.is_up(is_connected)
+        self.dialling.is_none() && !self.is_spare() && !self.is_up(is_connected)
+    }
+
+    const fn is_spare(&self) -> bool {
+        self.spare_since.is_some()
     }
 
     fn is_up(&self, is_connected: impl Fn(&PeerId) -> bool) -> bool {
@@ -298,8 +253,11 @@ impl Target {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use libp2p::multiaddr::Protocol;
 
+    use super::found::{EACH, FOUND};
     use super::*;
 
     fn address(port: usize) -> Multiaddr {
@@ -311,7 +269,7 @@ mod tests {
     }
 
     /// Returns `each` addresses for each of `peers` peers.
-    fn announced(peers: usize, each: usize) -> Vec<Multiaddr> {
+    pub(super) fn announced(peers: usize, each: usize) -> Vec<Multiaddr> {
         let of = |first: usize| {
             let peer = PeerId::random();
             (first..first + each).map(move |port| address(port).with(Protocol::P2p(peer)))
@@ -324,10 +282,10 @@ mod tests {
         let mut dialer = Dialer::default();
         let all = announced(2 * FOUND, 2 * EACH);
         all.iter().for_each(|address| dialer.find(address.clone(), Duration::ZERO, |_| false));
-        assert_eq!(dialer.targets.len(), FOUND * EACH);
+        assert_eq!(dialer.take_due(|_| false).len(), FOUND * EACH);
         dialer.keep(all[0].clone());
         dialer.keep(address(60_000));
-        assert_eq!(dialer.targets.len(), FOUND * EACH + 1, "the first was found before");
+        assert_eq!(dialer.take_due(|_| false).len(), FOUND * EACH + 1, "the first was found before");
         all.iter().for_each(|address| dialer.lose(address));
         assert_eq!(dialer.take_due(|_| false), [all[0].clone(), address(60_000)]);
     }
@@ -389,7 +347,8 @@ mod tests {
         dialer.on_refused(&first[EACH], &DialError::Aborted, "refused");
         dialer.on_refused(&first[EACH], &DialError::Aborted, "refused");
         late.iter().for_each(|address| dialer.find(address.clone(), Duration::ZERO, |peer| !is_gone(peer)));
-        let kept: Vec<_> = dialer.targets.iter().map(|target| target.address.clone()).collect();
+        let kept: Vec<_> =
+            dialer.targets.iter().filter(|it| !it.is_spare()).map(|target| target.address.clone()).collect();
         assert_eq!(kept, [&first[EACH..], &late[..EACH]].concat(), "connected peers stay");
     }
 
