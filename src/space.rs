@@ -327,8 +327,11 @@ impl Space {
 
     /// Creates a ticket with addresses and no invitation. It admits no device to a closed space.
     pub(crate) fn plain_ticket(&self) -> Result<Ticket> {
-        let mut addresses =
-            self.0.network.as_ref().map(|it| best_first(&it.listening().borrow())).unwrap_or_default();
+        #[cfg(not(target_family = "wasm"))]
+        let own = self.0.network.as_ref().map(|it| best_first(&it.ranked_addresses()));
+        #[cfg(target_family = "wasm")]
+        let own = self.0.network.as_ref().map(|it| best_first(&it.listening().borrow()));
+        let mut addresses = own.unwrap_or_default();
         addresses.extend(self.known_peers()?);
         Ok(Ticket::new(self.id(), self.name(), addresses))
     }

@@ -21,8 +21,8 @@ there() { ip netns exec other "$REJOIN" --data "$FOLDER/there" "$@"; }
 ticket=$(here new board | tail -n 1)
 here counter add board/likes 3 > "$FOLDER/said"
 there join "$ticket" > "$FOLDER/said"
-here serve > "$FOLDER/said-here" &
-there serve > "$FOLDER/said-there" &
+export REJOIN_LOG=libp2p_mdns=info
+for side in here there; do $side serve --log text > "$FOLDER/said-$side" 2> "$FOLDER/log-$side" & done
 until [ "$(there counter get board/likes)" = 3 ]; do sleep 0.1; done
 there counter add board/likes 4 > "$FOLDER/said"
 until [ "$(here counter get board/likes)" = 7 ]; do sleep 0.1; done
@@ -90,6 +90,43 @@ until [ "$(on laptop counter get board/likes)" = 2 ]; do sleep 0.1; done
 echo met
 "#;
 
+/// Two devices sync over a cable. Both also join a wireless network, and then the cable is pulled.
+const SECOND_NETWORK: &str = r#"
+ip link add air up type veth peer name air netns other
+ip -n other link set air up
+ip address add 10.9.1.1/24 dev air
+ip -n other address add 10.9.1.2/24 dev air
+for side in here there; do
+  until grep -q "discovered peer.*/10.9.1" "$FOLDER/log-$side"; do sleep 0.1; done
+done
+ip link delete here
+there counter add board/likes 1 > "$FOLDER/said"
+until [ "$(here counter get board/likes)" = 8 ]; do sleep 0.2; done
+"#;
+
+/// A device has the networks of some containers, and gets its real address last.
+const CONTAINERS: &str = r#"
+set -eu
+mount -t tmpfs tmpfs /run
+for n in 17 18 19; do
+  ip link add "inner$n" up type bridge
+  ip address add "172.$n.0.9/16" dev "inner$n"
+done
+"$REJOIN" --data "$FOLDER/inviter" new board > "$FOLDER/said"
+"$REJOIN" --data "$FOLDER/inviter" serve --no-mdns > "$FOLDER/served" &
+until [ -s "$FOLDER/served" ]; do sleep 0.1; done
+ip netns add guest
+ip link add eth up type veth peer name eth netns guest
+ip -n guest link set eth up
+ip -n guest address add 192.168.1.3/24 dev eth
+ip address add 192.168.1.2/24 dev eth
+ip route add default via 192.168.1.1
+until "$REJOIN" --data "$FOLDER/inviter" --json status | grep -q 192.168.1.2; do sleep 0.1; done
+ticket=$("$REJOIN" --data "$FOLDER/inviter" ticket board)
+ip netns exec guest "$REJOIN" --data "$FOLDER/guest" join --wait --within 30 "$ticket" > "$FOLDER/said"
+echo met
+"#;
+
 fn check_meeting(script: &str) {
     if !works_alone(&["ip", "link"]) {
         return rejoin_testkit::skip("`unshare` cannot make namespaces here, or `ip` (iproute2) is missing");
@@ -100,11 +137,24 @@ fn check_meeting(script: &str) {
     machines.env("REJOIN", env!("CARGO_BIN_EXE_rejoin")).env("FOLDER", home.folder());
     let output = machines.output().expect("runs");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "met\n", "{output:?}");
+    assert!(output.status.success(), "{output:?}");
 }
 
 #[test]
 fn devices_on_one_network_find_each_other_without_an_address() {
     check_meeting(MACHINES);
+}
+
+/// Regression: the addresses of a second network were dropped while the peer was connected, and never found again.
+#[test]
+fn devices_move_to_their_second_network_when_the_first_is_gone() {
+    check_meeting(&[MACHINES, SECOND_NETWORK].concat());
+}
+
+/// Regression: a ticket named the first addresses that the system had reported, such as those of Docker's bridges.
+#[test]
+fn a_ticket_names_the_network_of_the_default_route() {
+    check_meeting(CONTAINERS);
 }
 
 /// Regression: a device that had found any other device searched again only after five minutes. Until then, it did not find the

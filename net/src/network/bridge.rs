@@ -147,6 +147,8 @@ impl Bridge {
             watches,
             #[cfg(not(target_family = "wasm"))]
             calls: Default::default(),
+            #[cfg(not(target_family = "wasm"))]
+            announced: Arc::default(),
         };
         (network, bridge)
     }

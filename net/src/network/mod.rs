@@ -15,6 +15,8 @@ mod capacity;
 pub mod gateway;
 mod greeting;
 mod hint;
+#[cfg(not(target_family = "wasm"))]
+mod interfaces;
 mod pipe;
 #[cfg(not(target_family = "wasm"))]
 mod roll_call;
@@ -132,6 +134,8 @@ pub struct Network {
     pub(crate) watches: Watches,
     #[cfg(not(target_family = "wasm"))]
     pub(crate) calls: calls::Calls,
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) announced: Arc<[Multiaddr]>,
 }
 
 /// The state that the carrier publishes.

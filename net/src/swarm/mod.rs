@@ -90,6 +90,8 @@ impl Network {
             watches,
             #[cfg(not(target_family = "wasm"))]
             calls,
+            #[cfg(not(target_family = "wasm"))]
+            announced: settings.announce.as_slice().into(),
         })
     }
 }
