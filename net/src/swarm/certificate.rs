@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use libp2p::core::transport::{DialOpts, ListenerId, TransportError, TransportEvent};
 use libp2p::websocket::{self, tls};
-use libp2p::{Multiaddr, Transport, tcp};
+use libp2p::{Multiaddr, Transport};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 use tracing::{info, warn};
 
 use super::names::Names;
+use super::tcp::Tcp;
 
 /// The least time between two reads of the files.
 const READ_EVERY: Duration = Duration::from_millis(500);
@@ -85,7 +86,7 @@ impl Certificate {
     }
 }
 
-type Inner = websocket::Config<Names<tcp::tokio::Transport>>;
+type Inner = websocket::Config<Names<Tcp>>;
 
 /// libp2p's WebSocket transport, with a certificate that follows its files.
 pub(super) struct WebSocket {

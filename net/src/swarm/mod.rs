@@ -35,6 +35,8 @@ mod sockets;
 mod sources;
 mod streams;
 mod task;
+#[cfg(not(target_family = "wasm"))]
+mod tcp;
 mod topics;
 mod transports;
 

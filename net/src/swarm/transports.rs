@@ -118,11 +118,11 @@ fn webrtc(keys: &Keypair, settings: &Settings) -> Result<Boxed, Failure> {
 /// certificate.
 #[cfg(not(target_family = "wasm"))]
 fn transport(keys: &Keypair, settings: &Settings, signs: &Signs) -> Result<Boxed, Failure> {
-    use libp2p::{quic, tcp, websocket};
+    use libp2p::{quic, websocket};
 
     use super::names::Names;
+    use super::tcp::tcp;
 
-    let tcp = || tcp::tokio::Transport::new(tcp::Config::default().nodelay(true));
     let secure = || noise::Config::new(keys);
     let plain = tcp().upgrade(Version::V1Lazy).authenticate(secure()?).multiplex_ext(sharing(signs));
     let quic = quic::tokio::Transport::new(quic_config(keys, settings.heartbeat));
