@@ -16,15 +16,17 @@ use serde_json::{Map, Value};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::clients::{Client, Room};
 use crate::parameters::Parameters;
 use crate::problem::{Kind, Problem};
 use crate::routes::{Names, Route};
 
-/// How long a client may take to send a head or a body, or to read more of a response.
+/// How long a client may take to send a head, to send more of a body, or to read more of a response.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(10);
+/// Bytes a second. A body ends once it has fallen [`PATIENCE`] behind this speed.
+const SLOWEST: u32 = 4000;
 /// The longest body. A transaction holds 1 MiB, and its JSON is longer.
 const BODY_BYTES: u32 = 2 * 1024 * 1024;
 /// The memory that is set aside before a page of a response is made.
@@ -105,19 +107,24 @@ impl Call {
         let length =
             u32::try_from(length).ok().filter(|length| *length <= BODY_BYTES).ok_or_else(too_large)?;
         let (room, mut bytes) = (self.client.room(length).await, Vec::new());
-        let receive = async {
-            while let Some(frame) = self.body.frame().await {
-                let frame = frame.map_err(|error| Problem::new(Kind::BadRequest, error))?;
-                bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-                if bytes.len() > length as usize {
-                    return Err(too_large());
-                }
-            }
-            Ok(())
+        let too_slow = |_| {
+            let words = format!(
+                "send the body at {SLOWEST} bytes a second, and pause for less than {} s",
+                PATIENCE.as_secs()
+            );
+            Problem::new(Kind::TooSlow, words)
         };
-        let too_slow =
-            |_| Problem::new(Kind::TooSlow, format!("send the body within {} s", PATIENCE.as_secs()));
-        timeout(PATIENCE, receive).await.map_err(too_slow)??;
+        let mut deadline = Instant::now() + PATIENCE;
+        while let Some(frame) = timeout_at(deadline, self.body.frame()).await.map_err(too_slow)? {
+            let part =
+                frame.map_err(|error| Problem::new(Kind::BadRequest, error))?.into_data().unwrap_or_default();
+            bytes.extend_from_slice(&part);
+            if bytes.len() > length as usize {
+                return Err(too_large());
+            }
+            let earned = Duration::from_secs(part.len() as u64) / SLOWEST;
+            deadline = (deadline + earned).min(Instant::now() + PATIENCE);
+        }
         let not_json = |why: String| {
             let words =
                 format!("the body is not JSON ({why}); write text in double quotes; nothing was written");

@@ -63,6 +63,21 @@ fn slow_clients_are_disconnected_and_delay_no_other() {
         ["".into(), "GET /healthz HT".into(), client.head("PUT maps/m/a", &["Content-Length: 2"]) + "1"]
             .map(|bytes: String| client.raw(&bytes).expect("it listens"));
     client.send("PUT maps/m/b", "1").ok();
+    let [mut steady, mut dripping] = [("c", 60_001), ("d", 100)].map(|(key, length)| {
+        let head = client.head(&format!("PUT maps/m/{key}"), &[&format!("Content-Length: {length}")]);
+        client.raw(&(head + "1")).expect("it listens")
+    });
+    for second in 0..12 {
+        std::thread::sleep(std::time::Duration::from_secs(1));
+        steady.send(&" ".repeat(5000));
+        if second < 5 {
+            dripping.send(" ");
+        }
+    }
+    steady.response().expect("a response").ok();
+    // The rest comes too late, although no pause has lasted ten seconds.
+    dripping.send(&" ".repeat(94));
+    dripping.response().expect("a response").problem(408, "too-slow", "4000 bytes a second");
     half_body.response().expect("a response").problem(408, "too-slow", "10 s");
     assert!(silent.is_closed() && half_head.is_closed());
     wait_for("the end of the unread stream", || deaf.events("feed?since=now", &[]).is_ok());
