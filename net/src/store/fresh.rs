@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use rejoin_core::store::StoreError;
 
+use super::disk::Disk;
 use super::error::{OpenError, io_error};
 use super::writer::Shared;
 use super::{OpenOptions, RedbStore, Writer, open, place};
@@ -24,10 +26,8 @@ impl FreshStore {
     /// Fails if the file cannot be created, or if another store is being created for the same path.
     pub fn begin(path: &Path, options: &OpenOptions) -> Result<Self, OpenError> {
         let (fresh, disk) = open::fresh(path)?;
-        disk.skip_syncs();
         let mut begun = Self { store: None, fresh, path: path.to_owned() };
-        let place = path.display().to_string();
-        begun.store = Some(RedbStore::on(Shared::open(disk, options, &place, false)?, &place)?);
+        begun.store = Some(unsynced(disk, options, &path.display().to_string())?);
         Ok(begun)
     }
 
@@ -52,6 +52,12 @@ impl FreshStore {
     }
 }
 
+/// Creates a store that is synced only when it closes.
+fn unsynced(disk: Arc<Disk>, options: &OpenOptions, place: &str) -> Result<(RedbStore, Writer), OpenError> {
+    disk.skip_syncs();
+    RedbStore::on(Shared::open(disk, options, place, false)?, place)
+}
+
 impl fmt::Debug for FreshStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("FreshStore").field(&self.fresh).finish()
@@ -63,5 +69,61 @@ impl Drop for FreshStore {
         // The file is gone after a rename. If removal fails, the next creation removes it. Unlock only afterwards,
         // because the next holder of the lock creates a file with this name.
         let _ = std::fs::remove_file(&self.fresh);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io;
+    use std::sync::Mutex;
+
+    use redb::StorageBackend;
+    use redb::backends::InMemoryBackend;
+
+    use super::*;
+
+    /// Notes for each change whether it is a sync.
+    #[derive(Debug)]
+    struct Recording(InMemoryBackend, Arc<Mutex<Vec<bool>>>);
+
+    impl Recording {
+        fn note(&self, is_sync: bool) -> &InMemoryBackend {
+            self.1.lock().expect("no panic").push(is_sync);
+            &self.0
+        }
+    }
+
+    impl StorageBackend for Recording {
+        fn len(&self) -> io::Result<u64> {
+            self.0.len()
+        }
+
+        fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+            self.0.read(offset, out)
+        }
+
+        fn set_len(&self, len: u64) -> io::Result<()> {
+            self.note(false).set_len(len)
+        }
+
+        fn sync_data(&self) -> io::Result<()> {
+            self.note(true).sync_data()
+        }
+
+        fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+            self.note(false).write(offset, data)
+        }
+    }
+
+    #[test]
+    fn a_new_file_is_synced_once_after_its_last_change() {
+        let changes = Arc::default();
+        let disk =
+            open::claim_backend(Recording(InMemoryBackend::new(), Arc::clone(&changes)), "").expect("free");
+        let (store, writer) = unsynced(disk, &OpenOptions::default(), "").expect("created");
+        writer.set_host(b"name", Some(b"board")).expect("written");
+        store.close().expect("closed");
+        let changes = changes.lock().expect("no panic");
+        assert_eq!(changes.iter().position(|is_sync| *is_sync), Some(changes.len() - 1));
     }
 }
