@@ -19,6 +19,7 @@
 //! | [`arguments`] | the command line and its help |
 //! | [`input`] | input files: encodings, cells, tables |
 //! | [`observe`] | logs, traces, metrics |
+//! | [`outlet`] | the lines that a running node prints |
 //! | [`failure`], [`phrases`], [`escape`], [`heap`] | exit codes; shared text; control characters; the allocator's setup |
 
 mod agreeing;
@@ -33,6 +34,7 @@ mod failure;
 mod heap;
 mod input;
 mod observe;
+mod outlet;
 mod pages;
 mod phrases;
 mod render;

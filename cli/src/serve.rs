@@ -1,7 +1,7 @@
 //! `rejoin serve`: runs a node, and prints its addresses and incidents.
 
 use std::collections::{BTreeMap, HashSet};
-use std::io::{IsTerminal, Write};
+use std::io::IsTerminal;
 use std::path::Path;
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use crate::arguments::{self, Serve};
 use crate::commands::describe_outdated;
 use crate::failure::{Failure, LOCK_PAUSE, LOCK_RETRIES, talk, unusable};
 use crate::observe::{self, Endpoint};
+use crate::outlet::Outlet;
 use crate::socket::{self, Socket};
 use crate::{escape, phrases};
 
@@ -197,8 +198,8 @@ impl Reader {
 }
 
 fn print(line: &str) {
-    // A closed pipe must not stop the node.
-    let _ = writeln!(std::io::stdout(), "{line}").and_then(|()| std::io::stdout().flush());
+    static EVENTS: Outlet = Outlet::new();
+    EVENTS.write(std::io::stdout(), line, |lines| json!({ "event": "dropped", "lines": lines }).to_string());
 }
 
 /// The first line on a terminal: the node runs, and what to do next.

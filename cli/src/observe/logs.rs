@@ -4,8 +4,6 @@
 //! nesting of spans. It has `time`, `level`, `target`, `node`, `message`, the event's fields, and any further fields of
 //! the enclosing spans.
 
-use std::io::Write;
-
 use clap::ValueEnum;
 use serde_json::Value;
 use tracing::span::{Attributes, Id, Record};
@@ -19,6 +17,9 @@ use tracing_subscriber::registry::LookupSpan;
 use super::fields::Fields;
 use super::identity::NODE;
 use crate::escape;
+use crate::outlet::Outlet;
+
+static LINES: Outlet = Outlet::new();
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
@@ -62,15 +63,24 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for Logs {
         let mut time = String::new();
         // Writing to a string cannot fail.
         let _ = SystemTime.format_time(&mut Writer::new(&mut time));
-        let line = self.line(time, event.metadata(), said);
-        // A closed standard error must not stop the node.
-        let _ = writeln!(std::io::stderr(), "{line}");
+        let line = self.line(&time, event.metadata().level().as_str(), event.metadata().target(), said);
+        LINES.write(std::io::stderr(), &line, |lines| {
+            let gap = [
+                ("message", "lines were dropped, because the log was not read".into()),
+                ("lines", lines.into()),
+            ];
+            self.line(
+                &time,
+                "WARN",
+                module_path!(),
+                Fields(gap.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()),
+            )
+        });
     }
 }
 
 impl Logs {
-    fn line(&self, time: String, about: &tracing::Metadata<'_>, Fields(mut said): Fields) -> String {
-        let (level, target) = (about.level().as_str(), about.target());
+    fn line(&self, time: &str, level: &str, target: &str, Fields(mut said): Fields) -> String {
         if self.0 == Format::Text {
             let message = said.remove("message");
             let message = message.as_ref().and_then(Value::as_str).unwrap_or_default();
