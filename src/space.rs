@@ -42,6 +42,9 @@ pub(crate) struct Inner {
     pub(crate) replica: Replica,
     pub(crate) network: Option<Network>,
     pub(crate) facts: Arc<Facts>,
+    /// The absolute path of the store, and its lineage at the opening.
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) file: Option<(std::path::PathBuf, [u8; 16])>,
     pub(crate) single_flight: SingleFlight,
     /// Set if the space's damaged file was quarantined during opening.
     pub(crate) quarantined: Option<Quarantined>,

@@ -398,6 +398,8 @@ impl Node {
             replica,
             network,
             facts,
+            #[cfg(not(target_family = "wasm"))]
+            file: self.file(&id).and_then(|path| Some((std::path::absolute(path).ok()?, lineage))),
             single_flight: Default::default(),
             quarantined,
             #[cfg(feature = "document")]

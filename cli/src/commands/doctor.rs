@@ -102,6 +102,14 @@ fn unusable(node: &Node, id: &SpaceId, why: &Error) -> Check {
 async fn store(space: &Space) -> Check {
     let name = space.name();
     let what = format!("store of {name}");
+    if space.has_lost_file() {
+        let found =
+            "its file was deleted, moved or replaced, so the next start will not find the newest changes";
+        let fix = format!(
+            "run `rejoin backup {name} FILE` before the node stops; then move any replacement out of spaces/, and restore the backup"
+        );
+        return Check::wrong(&what, found.into(), &fix);
+    }
     let failed = space.past_incidents().into_iter().rev().find_map(|it| match it.what {
         What::Engine(Event::StoreFailed { error }) => Some(error),
         _ => None,

@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::path::Path;
+use std::process::{Command, Stdio};
 
+use rustix::fs::{Mode, OFlags};
 use serde_json::{Value, json};
 
 use crate::collector::collector;
 use crate::damage::make_newer;
-use crate::support::{Home, PATIENCE, Serving, wait_for};
+use crate::support::{Home, PATIENCE, Process, Serving, program, wait_for};
 
 /// Starts two connected nodes that share a space.
 fn two(settings: &[(&str, &str)], more: &[&str]) -> [(Home, Serving); 2] {
@@ -107,6 +109,30 @@ fn a_misspelt_log_level_is_reported() {
 
 fn now_in_seconds() -> f64 {
     std::time::UNIX_EPOCH.elapsed().expect("after 1970").as_secs_f64()
+}
+
+/// Regression: a node wrote into a file that no longer had a name, and all checks passed until the restart lost those writes.
+#[test]
+fn a_store_that_is_replaced_or_deleted_while_it_is_open_is_reported_and_can_be_saved() {
+    let home = Home::with_space("board");
+    let serving = home.serve(&["--metrics", "127.0.0.1:0"]);
+    let (address, file, copy) = (endpoint(&serving), home.file(), home.folder().join("copy"));
+    let check = || {
+        let ((status, text), doctor) = (get(&address, "/readyz", "localhost"), home.line("doctor").out);
+        (status, [text, doctor].map(|said| said.contains("was deleted, moved or replaced")))
+    };
+    std::fs::copy(&file, &copy).expect("copied");
+    assert_eq!(check(), (200, [false; 2]));
+    std::fs::rename(&copy, &file).expect("replaced");
+    assert_eq!(check(), (503, [true; 2]));
+    std::fs::remove_file(&file).expect("deleted");
+    assert_eq!(check(), (503, [true; 2]));
+
+    home.ask("counter add board/n 3");
+    home.ask(&format!("backup board {}", copy.display()));
+    serving.process.kill();
+    assert_eq!(home.line(&format!("restore {}", copy.display())).code, 0);
+    assert_eq!(home.line("counter get board/n").out, "3\n");
 }
 
 #[test]
@@ -207,4 +233,35 @@ fn a_change_is_one_trace_on_both_devices() {
             "its whole id is as good as a ticket: {line}"
         );
     }
+}
+
+/// Regression: when the reader of its log stalled, a hub stopped syncing and ignored signals.
+#[test]
+fn a_node_goes_on_while_its_output_is_not_read() {
+    let home = Home::with_space("board");
+    let path = home.folder().join("pipe");
+    assert!(Command::new("mkfifo").arg(&path).status().expect("it runs").success());
+    let pipe = rustix::fs::open(&path, OFlags::RDWR | OFlags::NONBLOCK | OFlags::CLOEXEC, Mode::empty());
+    let mut pipe = std::fs::File::from(pipe.expect("it exists"));
+    while pipe.write(&[b'\n'; 512]).is_ok() {}
+    let mut serve = Command::new("sh");
+    let script =
+        r#"exec "$0" --data "$1" serve --no-mdns --listen /ip4/127.0.0.1/tcp/0 --log json > "$2" 2>&1"#;
+    serve.args(["-c", script]).args([&program(), home.data(), &path]).env_remove("REJOIN_LOG");
+    serve.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let node = Process::start(serve);
+    wait_for("the node", || home.data().join("rejoin.sock").exists());
+    let add = || Process::start(home.command(&["counter", "add", "board/n", "1"])).finish().fine();
+    assert_eq!([add(), add()], ["1\n", "2\n"]);
+
+    let mut log = String::new();
+    wait_for("the notice of the gap", || {
+        assert!(pipe.read_to_string(&mut log).is_err(), "an open pipe has no end");
+        add();
+        log.contains("lines were dropped")
+    });
+    let first: Value = serde_json::from_str(log.trim().lines().next().expect("a line")).expect("JSON");
+    assert!(first["lines"].as_u64() > Some(0), "{first}");
+    node.signal("TERM");
+    assert_eq!(node.finish().code, 0);
 }
