@@ -3,10 +3,11 @@
 use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::pin::pin;
 use std::time::Duration;
 
 use rejoin::Node;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, BufReader, ReadHalf, WriteHalf};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncSeekExt, AsyncWriteExt, BufReader, ReadHalf, WriteHalf};
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinSet, block_in_place};
@@ -22,6 +23,8 @@ use crate::request::Request;
 
 /// Lines that wait for a slow client. Beyond them the command waits too.
 const LINES: usize = 4;
+/// How long a part of an answer waits for the client, before the rest goes to a file.
+const STALL: Duration = Duration::from_secs(5);
 /// How long a stopping node waits for the commands that have begun.
 const GRACE: Duration = Duration::from_secs(5);
 
@@ -144,13 +147,19 @@ async fn relay(
 ) -> io::Result<Line> {
     // A script gets the answer in the line of the exit code, and may close its side after the request.
     let mut out = Vec::new();
-    let is_live = stream || request.arguments.command.is_long();
+    let is_endless = request.arguments.command.is_long();
+    let is_live = stream || is_endless;
     let ((sender, mut lines), mut task) = (mpsc::channel(LINES), JoinSet::new());
     task.spawn(answer(node.clone(), request, stream, sender));
     loop {
         tokio::select! {
             biased;
             line = lines.recv() => match line {
+                Some(line) if line.part.is_some() && !is_endless => {
+                    if let Err(failure) = send_part(node, &line, &mut lines, to_client).await? {
+                        return Ok(last(Err(failure)));
+                    }
+                }
                 Some(line) if is_live || line.progress.is_some() => write(to_client, &line).await?,
                 Some(line) => out.extend(line.out),
                 None => return Ok(Line { out, ..last(task.join_next().await.expect("it was spawned")?) }),
@@ -160,6 +169,47 @@ async fn relay(
             },
         }
     }
+}
+
+/// Sends a part of a long answer. If the client stalls, as behind a pager, it also sends all further lines, through a file.
+///
+/// That ends the command's snapshot. While one exists, each write makes the store's file longer.
+async fn send_part(
+    node: &Node,
+    line: &Line,
+    rest: &mut mpsc::Receiver<Line>,
+    to_client: &mut WriteHalf<Accepted>,
+) -> io::Result<Result<(), Failure>> {
+    let saved = {
+        let mut sending = pin!(write(to_client, line));
+        if let Ok(sent) = tokio::time::timeout(STALL, &mut sending).await {
+            return sent.map(Ok);
+        }
+        let saving = async {
+            let saved = save(node, rest).await;
+            rest.close();
+            Ok(saved)
+        };
+        tokio::try_join!(sending, saving)?.1
+    };
+    match saved {
+        Ok(mut file) => tokio::io::copy(&mut file, to_client).await.map(|_| Ok(())),
+        Err(error) => Ok(Err(Failure::other(format!(
+            "the answer is incomplete, because the node cannot keep it for a slow reader: {error}; redirect it to a file"
+        )))),
+    }
+}
+
+/// Collects lines in a file without a name.
+async fn save(node: &Node, lines: &mut mpsc::Receiver<Line>) -> io::Result<tokio::fs::File> {
+    let mut file =
+        tokio::fs::File::from_std(node.directory().map_or_else(tempfile::tempfile, tempfile::tempfile_in)?);
+    while let Some(line) = lines.recv().await {
+        write(&mut file, &line).await?;
+    }
+    file.flush().await?;
+    file.rewind().await?;
+    Ok(file)
 }
 
 async fn answer(

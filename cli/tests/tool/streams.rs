@@ -75,3 +75,31 @@ fn one_signal_ends_a_node_that_waits_for_the_lock() {
         assert_eq!(node.finish().fine(), "");
     }
 }
+
+/// Regression: while `map ls | less` stayed open, the store could reuse no page, and grew with each write.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_reader_that_stalls_gets_its_whole_answer_and_does_not_make_the_store_grow() {
+    let home = Home::with_space("board");
+    let (store, serving) = (home.file(), home.serve(&[]));
+    home.piped("import board/m -", rows(0..1000, 1500)).fine();
+    let all = home.line("--json map ls board/m").fine();
+    let pager = home.command(&["--json", "map", "ls", "board/m"]).spawn().expect("it starts");
+    wait_for("a file for the rest", || {
+        let open = fs::read_dir(format!("/proc/{}/fd", serving.process.id())).expect("it runs").flatten();
+        let mut paths = open.filter_map(|file| fs::read_link(file.path()).ok());
+        paths.any(|path| path.starts_with(home.data()) && path.to_string_lossy().ends_with("(deleted)"))
+    });
+    let mut socket = UnixStream::connect(home.data().join("rejoin.sock")).expect("it listens");
+    let mut answers = BufReader::new(socket.try_clone().expect("a second handle")).lines();
+    let used = || std::os::unix::fs::MetadataExt::blocks(&store.metadata().expect("it exists")) * 512;
+    let before = used();
+    for value in 0..300 {
+        writeln!(socket, "{}", json!({ "args": ["map", "put", "board/m", "k000999", value.to_string()] }))
+            .expect("sent");
+        assert!(answers.next().expect("an answer").expect("text").contains(r#""exit":0"#));
+    }
+    assert!(used() < before + 6_000_000, "from {before} to {} bytes", used());
+    let read = pager.wait_with_output().expect("it ends");
+    assert!(read.status.success() && read.stdout == all.as_bytes());
+}
