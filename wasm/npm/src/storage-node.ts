@@ -260,13 +260,18 @@ class Folder implements Storage {
 
   async #write(space: string, bytes: Buffer): Promise<void> {
     if (this.#broken.has(space)) throw this.#broken.get(space);
+    const path = join(this.path, space + ENDING);
     let file = this.#files.get(space);
     const isNew = file === undefined;
     if (file === undefined) {
-      file = await open(join(this.path, space + ENDING), "a", FILE_MODE);
+      file = await open(path, "a", FILE_MODE);
       this.#files.set(space, file);
     }
-    const { size } = await file.stat();
+    const { size, nlink, ino } = await file.stat();
+    // Some file systems count no links at all.
+    if (nlink === 0 && (await stat(path).catch(() => undefined))?.ino !== ino) {
+      throw new RejoinError("STORAGE", `another program has deleted or replaced a journal in ${this.path}: open the folder again`);
+    }
     try {
       await file.appendFile(bytes);
       await file.datasync();

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { cp, mkdtemp, open as openFile, readFile, readdir, rm, stat, truncate, writeFile } from "node:fs/promises";
+import { cp, mkdtemp, open as openFile, readFile, readdir, rename, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -42,6 +42,19 @@ test("awaited writes and the space's name survive reopening", async (t) => {
     assert.throws(() => db.space("other", schema), { code: "UNKNOWN_SPACE" });
     assert.equal(db.space("board", schema), back, "asked for again and again, by a component perhaps, it is the same");
     await db.close();
+  }
+});
+
+// Regression: writes went to a file without a name, and were reported as saved.
+test("a write fails after another program has replaced or deleted the journal", async (t) => {
+  for (const disturb of [rm, (file) => cp(file, `${file}.copy`).then(() => rename(`${file}.copy`, file))]) {
+    const path = await folder(t);
+    const db = await open({ path });
+    t.after(() => db.close().catch(() => {}));
+    const board = await db.create(schema, { name: "board" });
+    await board.likes.add(2);
+    await disturb(await journal(path));
+    await assert.rejects(async () => board.likes.add(1), /deleted or replaced a journal/);
   }
 });
 
