@@ -358,7 +358,8 @@ fn new_hub(node: &Node, options: Options) -> Result<Hub> {
 fn with_addresses(node: &Node, mut options: Options) -> Result<Options> {
     if options.addresses.is_empty() {
         let is_near = |address: &Multiaddr| is_relayed(address) || is_loopback(address);
-        let (near, far): (Vec<_>, Vec<_>) = node.addresses().into_iter().partition(is_near);
+        let all = node.network().map(|network| network.ranked_addresses()).unwrap_or_default();
+        let (near, far): (Vec<_>, Vec<_>) = all.into_iter().partition(is_near);
         options.addresses = if far.is_empty() { near } else { far };
         options.addresses.truncate(ADDRESSES);
     }

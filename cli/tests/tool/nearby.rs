@@ -1,6 +1,7 @@
 //! Devices find each other on one network, without an address or by a host name. They run in network namespaces.
 
 use std::process::Command;
+use std::time::Duration;
 
 use crate::internet::{ALONE, works_alone};
 use crate::support::{Home, PATIENCE};
@@ -92,13 +93,17 @@ echo met
 
 /// Two devices sync over a cable. Both also join a wireless network, and then the cable is pulled.
 const SECOND_NETWORK: &str = r#"
+found() {
+  for side in here there; do
+    until [ "$(grep -c "discovered peer.*/$1" "$FOLDER/log-$side")" -ge "$2" ]; do sleep 0.1; done
+  done
+}
+found 10.9.0 3
 ip link add air up type veth peer name air netns other
 ip -n other link set air up
 ip address add 10.9.1.1/24 dev air
 ip -n other address add 10.9.1.2/24 dev air
-for side in here there; do
-  until grep -q "discovered peer.*/10.9.1" "$FOLDER/log-$side"; do sleep 0.1; done
-done
+found 10.9.1 3
 ip link delete here
 there counter add board/likes 1 > "$FOLDER/said"
 until [ "$(here counter get board/likes)" = 8 ]; do sleep 0.2; done
@@ -124,16 +129,22 @@ ip route add default via 192.168.1.1
 until "$REJOIN" --data "$FOLDER/inviter" --json status | grep -q 192.168.1.2; do sleep 0.1; done
 ticket=$("$REJOIN" --data "$FOLDER/inviter" ticket board)
 ip netns exec guest "$REJOIN" --data "$FOLDER/guest" join --wait --within 30 "$ticket" > "$FOLDER/said"
+"$REJOIN" --data "$FOLDER/inviter" fleet begin --name first > "$FOLDER/said"
+"$REJOIN" --data "$FOLDER/inviter" --json fleet status | grep -q 192.168.1.2
 echo met
 "#;
 
 fn check_meeting(script: &str) {
+    check_meeting_within(script, PATIENCE);
+}
+
+fn check_meeting_within(script: &str, time: Duration) {
     if !works_alone(&["ip", "link"]) {
         return rejoin_testkit::skip("`unshare` cannot make namespaces here, or `ip` (iproute2) is missing");
     }
     let home = Home::empty();
     let mut machines = Command::new("timeout");
-    machines.arg(PATIENCE.as_secs().to_string()).arg("unshare").args(ALONE).args(["sh", "-c", script]);
+    machines.arg(time.as_secs().to_string()).arg("unshare").args(ALONE).args(["sh", "-c", script]);
     machines.env("REJOIN", env!("CARGO_BIN_EXE_rejoin")).env("FOLDER", home.folder());
     let output = machines.output().expect("runs");
     assert_eq!(String::from_utf8_lossy(&output.stdout), "met\n", "{output:?}");
@@ -148,12 +159,13 @@ fn devices_on_one_network_find_each_other_without_an_address() {
 /// Regression: the addresses of a second network were dropped while the peer was connected, and never found again.
 #[test]
 fn devices_move_to_their_second_network_when_the_first_is_gone() {
-    check_meeting(&[MACHINES, SECOND_NETWORK].concat());
+    // Two searches, the dead link and a failed dial may take ten seconds each.
+    check_meeting_within(&[MACHINES, SECOND_NETWORK].concat(), 2 * PATIENCE);
 }
 
 /// Regression: a ticket named the first addresses that the system had reported, such as those of Docker's bridges.
 #[test]
-fn a_ticket_names_the_network_of_the_default_route() {
+fn tickets_and_fleets_name_the_network_of_the_default_route() {
     check_meeting(CONTAINERS);
 }
 

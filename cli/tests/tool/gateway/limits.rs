@@ -68,6 +68,7 @@ fn slow_clients_are_disconnected_and_delay_no_other() {
         client.raw(&(head + "1")).expect("it listens")
     });
     for second in 0..12 {
+        #[expect(clippy::disallowed_methods, reason = "the pause is what makes these clients slow")]
         std::thread::sleep(std::time::Duration::from_secs(1));
         steady.send(&" ".repeat(5000));
         if second < 5 {
