@@ -144,6 +144,8 @@ fn check_meeting_within(script: &str, time: Duration) {
     }
     let home = Home::empty();
     let mut machines = Command::new("timeout");
+    // `unshare` ignores the usual signal.
+    machines.arg("--signal=KILL");
     machines.arg(time.as_secs().to_string()).arg("unshare").args(ALONE).args(["sh", "-c", script]);
     machines.env("REJOIN", env!("CARGO_BIN_EXE_rejoin")).env("FOLDER", home.folder());
     let output = machines.output().expect("runs");
