@@ -15,7 +15,7 @@ impl Outlet {
         Self(Mutex::new(0))
     }
 
-    /// Writes a line. After a gap, the line that `gap` makes of its length comes first.
+    /// Writes a line. If lines were dropped before it, `gap` gets their number and returns a notice to write first.
     pub(crate) fn write(&self, mut to: impl Write + Stream, line: &str, gap: impl FnOnce(u64) -> String) {
         let mut dropped = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !has_room(&to, *dropped == 0) {

@@ -171,7 +171,7 @@ async fn relay(
     }
 }
 
-/// Sends a part of a long answer. If the client stalls, as behind a pager, it also sends all further lines, through a file.
+/// Sends a part of a long answer. If the client stops reading, it saves all further lines in a file and sends them later.
 ///
 /// That ends the command's snapshot. While one exists, each write makes the store's file longer.
 async fn send_part(

@@ -67,6 +67,9 @@ fn slow_clients_are_disconnected_and_delay_no_other() {
         let head = client.head(&format!("PUT maps/m/{key}"), &[&format!("Content-Length: {length}")]);
         client.raw(&(head + "1")).expect("it listens")
     });
+    // A fast start does not allow a longer pause.
+    let burst = client.head("PUT maps/m/e", &["Content-Length: 2000000"]) + &" ".repeat(1_900_000);
+    let mut paused = client.raw(&burst).expect("it listens");
     for second in 0..12 {
         #[expect(clippy::disallowed_methods, reason = "the pause is what makes these clients slow")]
         std::thread::sleep(std::time::Duration::from_secs(1));
@@ -79,6 +82,7 @@ fn slow_clients_are_disconnected_and_delay_no_other() {
     // The rest comes too late, although no pause has lasted ten seconds.
     dripping.send(&" ".repeat(94));
     dripping.response().expect("a response").problem(408, "too-slow", "4000 bytes a second");
+    paused.response().expect("a response").problem(408, "too-slow", "10 s");
     half_body.response().expect("a response").problem(408, "too-slow", "10 s");
     assert!(silent.is_closed() && half_head.is_closed());
     wait_for("the end of the unread stream", || deaf.events("feed?since=now", &[]).is_ok());
