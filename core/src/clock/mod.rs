@@ -8,6 +8,7 @@ mod hybrid;
 mod lamport;
 mod token;
 mod version_vector;
+mod wall;
 
 pub use frontier::Frontier;
 pub use hybrid::{HybridClock, Timestamp};
@@ -15,3 +16,4 @@ pub use lamport::Lamport;
 pub use token::Token;
 pub(crate) use version_vector::digest_of;
 pub use version_vector::{Causality, VersionVector};
+pub(crate) use wall::WallClock;

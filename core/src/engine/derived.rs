@@ -56,7 +56,7 @@ impl<S: Store> Engine<S> {
         S: Clone,
     {
         let overlay = Overlay::open(self.space.overlay.store().clone())?;
-        Ok((Snapshot { overlay, wall_ms: self.space.wall_ms }, self.feed_end()))
+        Ok((Snapshot { overlay, wall_ms: self.space.wall.ms }, self.feed_end()))
     }
 
     /// Builds about two thousand rows of an index. Returns `true` once it lists every row in memory. It is durable with the

@@ -37,8 +37,15 @@ impl<S: Store> Engine<S> {
         let Some(until) = until.filter(|_| self.space.permissions.may_write()) else {
             return Ok(Swept::default());
         };
-        let (rows, dot) = self.space.sweep(now, until, self.config.hub, &mut self.expiring.sweep)?;
+        let (rows, dot) =
+            self.space.sweep(now, until, self.sweeps_others_until(now), &mut self.expiring.sweep)?;
         Ok(Swept { rows, dot, more: self.expiring.sweep.is_some() })
+    }
+
+    /// A hub does not rely on its own clock alone. If that is fast, it would remove rows that other devices still show.
+    fn sweeps_others_until(&self, now: Now) -> Option<u64> {
+        let confirmed = self.space.wall.of_others(now.mono_ms).map_or(now.wall_ms, |at| at.min(now.wall_ms));
+        self.config.hub.then(|| confirmed.saturating_sub(self.config.sweep_after_ms))
     }
 
     /// When the first row expires or has expired, in milliseconds since 1970. It is 0 while their index is being built.
@@ -54,7 +61,8 @@ impl<S: Store> Engine<S> {
     /// # Errors
     /// The store cannot be read.
     pub fn next_to_sweep(&self, now: Now) -> Result<Option<u64>, StoreError> {
-        self.expiry_after(now.wall_ms.saturating_sub(self.config.sweep_after_ms))
+        let own = now.wall_ms.saturating_sub(self.config.sweep_after_ms);
+        self.expiry_after(self.sweeps_others_until(now).unwrap_or(own))
     }
 
     fn expiry_after(&self, time: u64) -> Result<Option<u64>, StoreError> {

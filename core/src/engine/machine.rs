@@ -89,7 +89,7 @@ impl<S: Store> Engine<S> {
     /// Sets the time for calls that take none, such as [`Engine::admit`].
     pub const fn tell_time(&mut self, now: Now) {
         self.now = now;
-        self.space.wall_ms = now.wall_ms;
+        self.space.wall.ms = now.wall_ms;
     }
 
     /// Runs a step of one session. An error ends that session, or stops the engine.

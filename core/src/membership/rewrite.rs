@@ -172,7 +172,7 @@ impl<S: Store> Space<S> {
         let mut changes = changes.into_iter().peekable();
         while changes.peek().is_some() {
             let written =
-                self.transact::<_, WriteError>(Now { mono_ms: 0, wall_ms: self.wall_ms }, |transaction| {
+                self.transact::<_, WriteError>(Now { mono_ms: 0, wall_ms: self.wall.ms }, |transaction| {
                     while let Some((key, payload)) = changes.next_if(|_| !transaction.is_half_full()) {
                         match payload {
                             Some(payload) => transaction.put(key, payload)?,

@@ -64,7 +64,7 @@ impl<S: Store> Space<S> {
         let dots = self.overlay.changes().dots.iter().map(|(dot, _)| dot);
         let tree = self.durable.tree.changes(dots.chain(shorter.map(|(id, _)| Dot::new(*id, u64::MAX))));
         tree.rows().for_each(|(key, value)| self.overlay.change(Table::Tree, &key, value.as_deref()));
-        let feed = self.feed.prepare(&mut self.overlay, &mut self.entropy, self.wall_ms)?;
+        let feed = self.feed.prepare(&mut self.overlay, &mut self.entropy, self.wall.ms)?;
         let merge = self.intake.planned.take_if(|merge| merge.commit == MergeCommit::Shared);
         let mark = self.intake.planned.as_mut().map(|long| {
             long.commit = MergeCommit::Next;

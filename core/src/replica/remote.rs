@@ -286,6 +286,7 @@ impl<S: Store> Space<S> {
 
     /// Advances the clock past a remote timestamp, unless that lies too far ahead.
     pub(crate) fn observe(&mut self, now: Now, replica: ReplicaId, timestamp: Timestamp) {
+        self.wall.observe(timestamp, now.mono_ms);
         if self.clock.observe(timestamp, now.wall_ms) {
             self.stats.clock_suspects += 1;
             self.events.push(Event::ClockSuspect { replica });

@@ -6,7 +6,7 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::boundary::{Config, Event, Stats};
-use crate::clock::{Frontier, HybridClock, Timestamp};
+use crate::clock::{Frontier, HybridClock, Timestamp, WallClock};
 use crate::codec;
 use crate::derived::feed::{ChangeFeed, FeedUpdate};
 use crate::derived::undo::UndoStack;
@@ -44,8 +44,7 @@ pub(crate) struct Space<S> {
     pub(crate) heads: CurrentHeads,
     pub(crate) frontier: Frontier,
     pub(crate) clock: HybridClock,
-    /// The wall clock at the host's last call.
-    pub(crate) wall_ms: u64,
+    pub(crate) wall: WallClock,
     pub(crate) log: Log,
     pub(crate) durable: Durable,
     pub(crate) commits: Commits,
@@ -167,7 +166,7 @@ impl<S: Store> Space<S> {
             durable: Durable::new(heads, frontier.clone(), log, tree),
             frontier,
             clock: HybridClock::new(own.as_ref().map_or(Timestamp::default(), Own::clock)),
-            wall_ms: 0,
+            wall: WallClock::default(),
             log: Log::new(log, config.log_bytes),
             commits: Commits {
                 in_flight: None,

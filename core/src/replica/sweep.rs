@@ -16,14 +16,14 @@ use crate::store::Store;
 const ENTRIES: usize = 256;
 
 impl<S: Store> Space<S> {
-    /// Removes rows whose entries have all expired by `until`: those that this device wrote last, or `all`.
+    /// Removes rows whose entries have all expired: by `until` if this device wrote them last, and otherwise by `for_others`, if given.
     ///
     /// It starts at `from`, or at the oldest row, and sets `from` to where the next call goes on.
     pub(crate) fn sweep(
         &mut self,
         now: Now,
         until: u64,
-        all: bool,
+        for_others: Option<u64>,
         from: &mut Option<Due>,
     ) -> Result<(Vec<RowKey>, Option<Dot>), WriteError> {
         let (first, due) = (from.take(), &mut Vec::new());
@@ -44,9 +44,10 @@ impl<S: Store> Space<S> {
                 break;
             }
             let newest = row.iter().max_by_key(|entry| entry.rank());
-            let may_remove =
-                newest.is_some_and(|newest| all || self.heads.is_of(&device, &newest.dot.replica));
-            if may_remove && row.iter().all(|entry| is_expired(&key, entry, until)) {
+            let until = newest.and_then(|newest| {
+                if self.heads.is_of(&device, &newest.dot.replica) { Some(until) } else { for_others }
+            });
+            if until.is_some_and(|until| row.iter().all(|entry| is_expired(&key, entry, until))) {
                 entries += row.len();
                 rows.insert(key);
             }

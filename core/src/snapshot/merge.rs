@@ -109,7 +109,7 @@ impl SnapshotMerge {
             Space::read(&self.config, Box::new(Passive), transaction, [0; 32], &Passive, Some(STORE_FORMAT))?;
         space.permissions.writers.clone_from(&self.writers);
         space.forks.suspects.clone_from(&self.incoming.doubtful);
-        space.wall_ms = self.now.wall_ms;
+        space.wall.ms = self.now.wall_ms;
         space.feed.begin_merge(space.planted);
         if !space.planted.keeps(Rule::IndexOfBulk) {
             space.overlay.indexes.set(Vec::new());
@@ -146,7 +146,7 @@ impl Run<'_> {
         for (_, entry) in &entries {
             if space.is_new(theirs, &entry.dot) {
                 self.inserted += 1;
-                space.clock.observe(entry.timestamp(), space.wall_ms);
+                space.clock.observe(entry.timestamp(), space.wall.ms);
             }
             if planted.keeps(Rule::FDropStaged)
                 && (theirs.vv.contains(&entry.dot) || space.heads.contains(&entry.dot))
@@ -272,7 +272,7 @@ impl<S: Store> Space<S> {
     /// Both sides hold a dot with different entries. The larger content hash wins on both, and the loser is kept apart.
     /// Entries are not signed, so this does not retire the id.
     fn resolve_contested(&mut self, key: &RowKey, theirs: &Entry) -> Result<(), StoreError> {
-        self.clock.observe(theirs.timestamp(), self.wall_ms);
+        self.clock.observe(theirs.timestamp(), self.wall.ms);
         let Some((my_key, mine)) =
             self.overlay.entry(&theirs.dot)?.filter(|(_, mine)| mine.hash != theirs.hash)
         else {

@@ -196,6 +196,24 @@ fn the_author_or_a_hub_removes_an_expired_row_after_an_hour() {
     pair.engines.iter().for_each(|engine| assert_eq!(shown(engine, at(2 * HOUR)), left));
 }
 
+/// Regression: a laptop that ran as a hub was set to a later date. It removed the valid rows of all devices.
+#[test]
+fn a_hub_with_a_fast_clock_keeps_the_valid_rows_of_others() {
+    let mut pair = apart(1 << 20);
+    pair.meet(1, |_, _| {});
+    put(&mut pair.engines[0], NOW, "mine", 1, Some(HOUR));
+    put(&mut pair.engines[1], NOW, "theirs", 2, Some(HOUR));
+    pair.save();
+    pair.meet(2, |_, _| {});
+    let hub = &mut pair.engines[0];
+    hub.config.hub = true;
+    let fast = |later| Now { wall_ms: at(later + 24 * HOUR).wall_ms, ..at(later) };
+    assert_eq!(hub.sweep(fast(0)).unwrap().rows, [row("mine")]);
+    assert_eq!(hub.next_to_sweep(fast(0)), Ok(Some(at(HOUR).wall_ms)));
+    assert_eq!(hub.sweep(fast(2 * HOUR - 1)).unwrap().rows, []);
+    assert_eq!(hub.sweep(fast(2 * HOUR)).unwrap().rows, [row("theirs")]);
+}
+
 #[test]
 fn a_sweep_works_in_batches_and_gets_past_rows_of_others() {
     let mut pair = apart(0);
