@@ -16,7 +16,7 @@ use tracing::warn;
 use crate::host::Instant;
 use crate::keys::draw;
 use crate::network::Kept;
-use crate::network::address::peer_of;
+use crate::network::address::{Transport, is_relayed, peer_of};
 
 /// Pauses between dials.
 const PAUSES: Backoff = Backoff::new(Duration::from_millis(250), LONGEST_PAUSE);
@@ -25,6 +25,10 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(5);
 const STEADY: Duration = Duration::from_secs(10);
 /// The pause after an address led to this node itself. In another network, it may belong to a peer.
 const SELF_PAUSE: Duration = Duration::from_secs(60);
+/// A silent QUIC address costs about 11 kB a dial, and a TCP address under 1 kB. If a host has both, QUIC gets an extra pause
+/// after this many failures. It grows with each further one.
+const QUIC_TRIES: u32 = 12;
+const LONGEST_QUIC_PAUSE: Duration = Duration::from_secs(600);
 /// Maximum numbers of configured addresses: those that are dialled, and those that wait for a turn.
 const DIALLED: usize = 256;
 const WAITING: usize = 4096;
@@ -171,13 +175,35 @@ impl Dialer {
 
     /// Records a failed dial. `words` is the error for users.
     pub(super) fn on_failure(&mut self, connection: ConnectionId, error: &DialError, words: &str) {
-        for target in self.targets.iter_mut().filter(|target| target.dialling == Some(connection)) {
-            target.failed();
-            target.error = Some(words.to_owned());
-            if matches!(error, DialError::LocalPeerId { .. }) {
-                target.next = Instant::now() + SELF_PAUSE;
-            }
+        let Some(at) = self.targets.iter().position(|target| target.dialling == Some(connection)) else {
+            return;
+        };
+        let extra = self.extra_pause(&self.targets[at]);
+        let target = &mut self.targets[at];
+        target.failed();
+        target.next += extra;
+        target.error = Some(words.to_owned());
+        if matches!(error, DialError::LocalPeerId { .. }) {
+            target.next = Instant::now() + SELF_PAUSE;
         }
+    }
+
+    /// See [`QUIC_TRIES`].
+    fn extra_pause(&self, target: &Target) -> Duration {
+        let is_direct =
+            |it: &Target, by| !it.found && Transport::of(&it.address) == by && !is_relayed(&it.address);
+        let is_cheaper = |other: &Target| {
+            other.address.iter().next() == target.address.iter().next()
+                && is_direct(other, Transport::Tcp)
+                && peer_of(&other.address) == peer_of(&target.address)
+        };
+        if cfg!(target_family = "wasm")
+            || !is_direct(target, Transport::Quic)
+            || !self.targets.iter().any(is_cheaper)
+        {
+            return Duration::ZERO;
+        }
+        LONGEST_PAUSE.saturating_mul(target.failures.saturating_sub(QUIC_TRIES)).min(LONGEST_QUIC_PAUSE)
     }
 
     /// Records a dial that could not start.
@@ -382,6 +408,25 @@ mod tests {
         dialer.on_failure(connection(3), &DialError::LocalPeerId { address: address(1) }, "refused");
         let pause = dialer.due(|_| false).expect("it is tried again") - Instant::now();
         assert!(pause > LONGEST_PAUSE, "this node does not dial itself all the time");
+    }
+
+    /// Regression: a ticket from another network cost 80 MB a day, almost all of it for its silent QUIC address.
+    #[tokio::test(start_paused = true)]
+    async fn a_silent_quic_address_is_dialled_rarely_if_tcp_can_find_its_host() {
+        let quic = |ip| format!("/ip4/{ip}/udp/2/quic-v1").parse().expect("an address");
+        let (all, mut dialer) = ([quic("127.0.0.1"), address(1), quic("127.0.0.2")], Dialer::default());
+        all.iter().for_each(|address| dialer.keep(address.clone()));
+        let mut pause_after = |at: usize, failures| {
+            for _ in 0..failures {
+                dialer.on_dialling(&all[at], connection(1));
+                dialer.on_failure(connection(1), &DialError::Aborted, "silent");
+            }
+            dialer.targets[at].next - Instant::now()
+        };
+        assert!(pause_after(0, QUIC_TRIES) <= LONGEST_PAUSE);
+        assert!((LONGEST_QUIC_PAUSE..=LONGEST_QUIC_PAUSE + LONGEST_PAUSE).contains(&pause_after(0, 200)));
+        assert!(pause_after(1, 200) <= LONGEST_PAUSE);
+        assert!(pause_after(2, 200) <= LONGEST_PAUSE, "it is the only address of its host");
     }
 
     #[tokio::test]
