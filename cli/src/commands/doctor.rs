@@ -86,6 +86,9 @@ pub(super) async fn doctor(node: &Node, answer: &mut Answer<'_>) {
     checks.push(addresses(node));
     checks.push(peers(node).await);
     checks.extend(places(node));
+    for (relay, why) in node.network().iter().flat_map(|network| network.refusing_relays()) {
+        checks.push(Check::wrong("relay", format!("{relay} does not lead to this device"), why));
+    }
     answer.say(json!({ "version": env!("CARGO_PKG_VERSION"), "checks": checks }));
 }
 

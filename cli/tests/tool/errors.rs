@@ -252,6 +252,10 @@ fn a_device_warns_if_its_relay_was_started_with_no_relay() {
     let _device = Process::start(command);
     wait_for("the warning", || std::fs::read_to_string(&log).is_ok_and(|log| log.contains("does not relay")));
     assert!(std::fs::read_to_string(&log).expect("read").contains("Z  WARN "), "the log is plain text");
+    wait_for("the advice of doctor", || {
+        let output = ada.command(&["doctor"]).output().expect("it runs");
+        String::from_utf8_lossy(&output.stdout).contains("does not lead to this device; it does not relay")
+    });
     serving.stop();
 }
 

@@ -137,6 +137,8 @@ impl Bridge {
             capacity,
             #[cfg(not(target_family = "wasm"))]
             relays: watch::channel(Vec::new()).1,
+            #[cfg(not(target_family = "wasm"))]
+            refusals: watch::channel(Default::default()).1,
         };
         let network = Network {
             local,

@@ -147,6 +147,8 @@ pub(crate) struct Watches {
     pub(crate) capacity: watch::Receiver<Capacity>,
     #[cfg(not(target_family = "wasm"))]
     pub(crate) relays: watch::Receiver<Vec<PeerId>>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) refusals: watch::Receiver<std::collections::BTreeMap<Multiaddr, &'static str>>,
 }
 
 impl std::fmt::Debug for Network {
@@ -224,6 +226,12 @@ impl Network {
     #[cfg(not(target_family = "wasm"))]
     pub fn relays(&self) -> Vec<PeerId> {
         self.watches.relays.borrow().clone()
+    }
+
+    /// Returns the named relays that have answered but give this node no reservation, each with the cause and what to do.
+    #[cfg(not(target_family = "wasm"))]
+    pub fn refusing_relays(&self) -> Vec<(Multiaddr, &'static str)> {
+        self.watches.refusals.borrow().clone().into_iter().collect()
     }
 
     /// Returns whether a peer is connected only through a relay, or `None` if it is not connected.

@@ -102,6 +102,8 @@ impl Task {
             capacity,
             #[cfg(not(target_family = "wasm"))]
             relays: relays.used(),
+            #[cfg(not(target_family = "wasm"))]
+            refusals: relays.refusals(),
         };
         let task = Self {
             swarm,
@@ -192,6 +194,10 @@ impl Task {
         self.door.tick(&mut self.swarm);
         #[cfg(not(target_family = "wasm"))]
         self.listeners.sockets.reopen(|address| self.swarm.listen_on(address.clone()).ok());
+        #[cfg(not(target_family = "wasm"))]
+        for listener in self.relays.take_overdue() {
+            self.swarm.remove_listener(listener);
+        }
         self.reserve();
     }
 
@@ -305,7 +311,7 @@ impl Task {
             SwarmEvent::NewListenAddr { listener_id, address } => match self.circuits.of(listener_id) {
                 Some(circuit) => {
                     #[cfg(not(target_family = "wasm"))]
-                    self.relays.note(circuit);
+                    self.relays.on_granted(listener_id, circuit, &self.dialer);
                     self.listeners.on_reserved(&self.swarm, circuit, address);
                 }
                 None => self.listeners.on_address(&mut self.swarm, listener_id, address),
@@ -325,6 +331,8 @@ impl Task {
             }
             SwarmEvent::ListenerClosed { listener_id, addresses, reason } => {
                 if let Some(circuit) = self.circuits.ended(listener_id) {
+                    #[cfg(not(target_family = "wasm"))]
+                    self.relays.on_ended(listener_id, &circuit, &reason, &self.dialer);
                     self.listeners.on_unreserved(&self.swarm, circuit);
                 }
                 self.listeners.on_expired(&mut self.swarm, &addresses);
