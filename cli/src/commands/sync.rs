@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use futures::future::select_ok;
+use futures::stream::{FuturesUnordered, StreamExt};
 use rejoin::net::network::FullNode;
-use rejoin::net::network::address::peer_of;
-use rejoin::{Error, Multiaddr, Node, PeerId, Space};
+use rejoin::net::network::address::{is_loopback, is_public, peer_of};
+use rejoin::{Error, Multiaddr, Node, Space};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -84,16 +85,20 @@ async fn holder(node: &Node, space: &Space, hub: &Multiaddr) -> Option<Multiaddr
 async fn first_to_answer(node: &Node, space: &Space) -> Result<Multiaddr, Failure> {
     let network = node.network().ok_or(Error::Offline)?;
     let relayed = space.relayed_peers()?.into_iter().flat_map(|(_, addresses)| addresses).take(RELAYED);
-    let dial =
-        |address: Multiaddr| Box::pin(async { network.dial(address.clone()).await.map(|_: PeerId| address) });
-    let mut failure = None;
-    for addresses in [space.known_peers()?, relayed.collect()].into_iter().filter(|all| !all.is_empty()) {
-        match select_ok(addresses.into_iter().map(dial)).await {
-            Ok((address, _)) => return Ok(address),
-            Err(error) => failure = failure.or(Some(error)),
+    let dial = |address: Multiaddr| async { (network.dial(address.clone()).await, address) };
+    let mut failures = Vec::new();
+    for addresses in [space.known_peers()?, relayed.collect()] {
+        let mut dials: FuturesUnordered<_> = addresses.into_iter().map(dial).collect();
+        while let Some((dialled, address)) = dials.next().await {
+            match dialled {
+                Ok(_) => return Ok(address),
+                Err(error) => failures.push((address, error)),
+            }
         }
     }
-    let Some(error) = failure else {
+    // A private address of another network only times out. A public one, and a quick refusal, say more.
+    let failure = failures.into_iter().min_by_key(|(address, _)| (!is_public(address), is_loopback(address)));
+    let Some((_, error)) = failure else {
         let name = space.name();
         return Err(Failure::usage(format!(
             "no ticket has named an address for {name}: run `rejoin sync {name} ADDRESS` with an address that the other \

@@ -281,6 +281,21 @@ fn an_unusable_certificate_is_reported_before_listening() {
     shown.stop();
 }
 
+/// Regression: the error named the address that failed last, which had only timed out.
+#[test]
+fn a_failed_sync_names_the_address_that_refused() {
+    let silent = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
+    let ports = [silent.local_addr().expect("bound").port(), {
+        TcpListener::bind(("127.0.0.1", 0)).expect("a free port").local_addr().expect("bound").port()
+    }];
+    let addresses = ports.map(|port| format!("/ip4/127.0.0.1/tcp/{port}").parse().expect("an address"));
+    let (ada, bo) = (Home::with_space("board"), Home::empty());
+    let ticket: rejoin::Ticket =
+        ada.json(&["ticket", "board"])["ticket"].as_str().expect("text").parse().expect("a ticket");
+    bo.json(&["join", &rejoin::Ticket::new(ticket.space(), "board", addresses).to_string()]);
+    bo.refused(&["sync", "board"], ERROR, &format!("/tcp/{}: ", ports[1]));
+}
+
 #[test]
 fn an_unreachable_peer_is_reported() {
     let (ada, bo) = (Home::with_space("board"), Home::with_space("other"));
