@@ -336,6 +336,7 @@ impl Space {
         let own = self.0.network.as_ref().map(|it| best_first(&it.listening().borrow()));
         let mut addresses = own.unwrap_or_default();
         addresses.extend(self.known_peers()?);
+        self.replica().expect_peer();
         Ok(Ticket::new(self.id(), self.name(), addresses))
     }
 

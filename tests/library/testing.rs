@@ -4,9 +4,9 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
 use rejoin::testing::{Conditions, LinkState, Network, network};
-use rejoin::{Result, Space};
+use rejoin::{Grant, Result, Space};
 use rejoin_sim::draw::Draw;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::PATIENCE;
 
@@ -24,6 +24,39 @@ fn likes(boards: &[Space]) -> Vec<i64> {
 fn links(net: &Network, state: LinkState) -> Vec<(usize, usize)> {
     let links = net.links().into_iter().filter(|link| link.state == state);
     links.map(|link| (link.a, link.b)).collect()
+}
+
+/// Regression: an idle device asked its hub for each private space every 15 s. Fifty of them cost 230 MB a day.
+#[tokio::test(start_paused = true)]
+async fn a_hub_is_rarely_asked_for_an_idle_space_that_it_lacks() -> Result<()> {
+    let net = network(2).await?;
+    let (device, hub) = (&net.nodes()[0], &net.nodes()[1]);
+    net.cut_all();
+    net.until(|links| links[0].state == LinkState::Cut).await;
+    // A hub with this many spaces does not ask its devices.
+    for number in 0..1025 {
+        hub.create(&format!("other{number}")).await?;
+    }
+    let (mut spaces, mut tickets, mut copies) = (Vec::new(), Vec::new(), Vec::new());
+    for number in 0..20 {
+        let space = device.create(&format!("own{number}")).await?;
+        space.counter("likes").add(1).await?;
+        tickets.push(space.ticket(Grant::Write).await?);
+        spaces.push(space);
+    }
+    net.heal_all();
+    sleep(Duration::from_secs(450)).await;
+    spaces[0].counter("likes").add(1).await?;
+    spaces[1].ticket(Grant::Write).await?;
+    for ticket in &tickets {
+        copies.push(hub.join(ticket).await?);
+    }
+    sleep(Duration::from_secs(31)).await;
+    assert_eq!(likes(&copies[..2]), [2, 1], "a change or a new ticket ends the long pause");
+    assert!(likes(&copies).contains(&0), "the others are not asked for yet");
+    sleep(Duration::from_secs(270)).await;
+    assert_eq!(likes(&copies), likes(&spaces));
+    net.close().await
 }
 
 #[tokio::test]

@@ -1,8 +1,8 @@
 //! Decides when to open a stream to each peer. There is one stream per peer. The dialler opens it, and the other side
 //! does so after a delay.
 //!
-//! A peer that does not hold the space closes the stream without a frame. Retries are cheap, and use backoff with
-//! jitter. A side that opens the space later opens a stream itself.
+//! A peer that does not hold the space closes the stream without a frame. Retries use backoff with jitter, and become
+//! rare while the space is idle. A side that opens the space later opens a stream itself, unless it is a large hub.
 //!
 //! Between two nodes whose spaces sleep, a new stream would wake the space again. So it waits until this side has news.
 
@@ -24,16 +24,27 @@ const COURTESY: Duration = Duration::from_millis(1500);
 const REST: Duration = Duration::from_secs(600);
 /// Failed streams after which such a node does not seem to hold the space.
 const TRIES: u32 = 3;
+/// After this many unanswered streams, which take about five minutes, each pause is longer by [`STRANGER_PAUSE`].
+const UNANSWERED: u32 = 25;
+const STRANGER_PAUSE: Duration = Duration::from_secs(270);
 
 struct Contact {
     /// A stream is open, or being opened.
     busy: bool,
     failures: u32,
+    /// The streams that the peer has not answered since the last reason to expect it. `None` once it has answered one.
+    unanswered: Option<u32>,
     next: Instant,
     /// See [`Connected::sleeps`].
     sleeps: bool,
     /// The space has changed since it was last in sync with the peer.
     has_news: bool,
+}
+
+impl Contact {
+    fn is_stranger(&self) -> bool {
+        !self.sleeps && self.unanswered >= Some(UNANSWERED)
+    }
 }
 
 /// The connected peers, and the state of the stream to each.
@@ -55,6 +66,7 @@ impl Contacts {
                 Contact {
                     busy: has_stream(peer),
                     failures: 0,
+                    unanswered: Some(0),
                     next: Instant::now() + wait,
                     sleeps,
                     has_news: true,
@@ -100,8 +112,30 @@ impl Contacts {
         self.0.values().any(|contact| contact.sleeps && contact.has_news && contact.failures < TRIES)
     }
 
+    /// Records whether the peer has answered a stream that now ends. If it has, another peer may hold the space in its place.
+    pub(super) fn note_answer(&mut self, peer: &PeerId, has_answered: bool) {
+        if let Some(contact) = self.0.get_mut(peer) {
+            contact.unanswered =
+                contact.unanswered.filter(|_| !has_answered).map(|count| count.saturating_add(1));
+        }
+        if has_answered {
+            self.expect();
+        }
+    }
+
+    /// Returns to short pauses for the peers that lack the space.
+    pub(super) fn expect(&mut self) {
+        for (_, contact) in self.0.iter_mut() {
+            if contact.is_stranger() {
+                contact.next = contact.next.min(Instant::now() + PAUSES.pause(contact.failures, draw()));
+            }
+            contact.unanswered = contact.unanswered.map(|_| 0);
+        }
+    }
+
     /// The data has changed, which ends a rest.
     pub(super) fn on_change(&mut self) {
+        self.expect();
         for (_, contact) in self.0.iter_mut().filter(|(_, contact)| contact.sleeps) {
             contact.has_news = true;
             let pause =
@@ -119,6 +153,7 @@ impl Contacts {
 
     /// Retries the peers that rejected this device, because it has something new to show them.
     pub(super) fn ask_again(&mut self) {
+        self.expect();
         for (_, contact) in self.0.iter_mut() {
             (contact.failures, contact.next, contact.has_news) = (0, Instant::now(), true);
         }
@@ -131,6 +166,9 @@ impl Contacts {
             contact.failures = contact.failures.saturating_add(1);
             let rests = contact.sleeps && (!contact.has_news || contact.failures >= TRIES);
             contact.next = Instant::now() + if rests { REST } else { PAUSES.pause(contact.failures, draw()) };
+            if contact.is_stranger() {
+                contact.next += STRANGER_PAUSE;
+            }
         }
     }
 }
@@ -157,6 +195,22 @@ mod tests {
         assert!(contacts.take_due().is_empty() && contacts.due().is_none());
         contacts.on_end(&peer);
         assert!(contacts.due().is_some(), "it ended: there is one to open");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_peer_that_never_answered_gets_long_pauses_until_a_holder_goes() {
+        let (holder, stranger, mut contacts) = (PeerId::random(), PeerId::random(), Contacts::default());
+        contacts.update(&connected(&[(holder, true), (stranger, true)]), |_| false);
+        contacts.note_answer(&holder, true);
+        for peer in [holder, stranger].repeat(UNANSWERED as usize) {
+            contacts.note_answer(&peer, false);
+            contacts.on_end(&peer);
+        }
+        tokio::time::advance(Duration::from_secs(30)).await;
+        assert_eq!(contacts.take_due(), [holder]);
+        contacts.note_answer(&holder, true);
+        tokio::time::advance(Duration::from_secs(30)).await;
+        assert_eq!(contacts.take_due(), [stranger]);
     }
 
     #[tokio::test]

@@ -23,6 +23,8 @@ pub(crate) enum Inbox {
     Sync { peer: PeerId, report: Report },
     /// Isolation has begun or ended.
     Isolation,
+    /// A connected peer may join soon.
+    Expected,
     /// A fence admits other peers. The answer comes when the streams of the rest have ended.
     #[cfg(not(target_family = "wasm"))]
     Fenced(oneshot::Sender<()>),

@@ -310,6 +310,7 @@ impl Driver {
             }
             Inbox::Sync { peer, report } => out.streams.syncs.ask(peer, report),
             Inbox::Isolation => self.on_peers(),
+            Inbox::Expected => out.streams.contacts.expect(),
             #[cfg(not(target_family = "wasm"))]
             Inbox::Fenced(done) => {
                 self.on_peers();

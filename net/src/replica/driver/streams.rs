@@ -220,6 +220,7 @@ impl Streams {
         let gate = self.gates.remove(&session);
         let Some(link) = self.links.remove(&session) else { return };
         let peer = link.peer;
+        self.contacts.note_answer(&peer, link.has_answered);
         if link.role == Role::Responder && gate.is_some_and(|gate| !gate.has_passed()) {
             self.costs.charge_refused(peer, self.shared.elapsed());
         }

@@ -141,6 +141,12 @@ impl Replica {
         }
     }
 
+    /// Asks the connected peers for this space more often for a while, because one of them may get a ticket.
+    pub fn expect_peer(&self) {
+        // With a full inbox, the peer is only found later.
+        let _ = self.inbox.try_send(Inbox::Expected);
+    }
+
     /// Returns the id of the space.
     pub fn space(&self) -> SpaceId {
         self.shared.space
