@@ -8,7 +8,7 @@ use libp2p::mdns;
 use libp2p::swarm::NetworkBehaviour;
 #[cfg(not(target_family = "wasm"))]
 use libp2p::swarm::behaviour::toggle::Toggle;
-use libp2p::{connection_limits, gossipsub, identify, ping, relay};
+use libp2p::{gossipsub, identify, ping, relay};
 
 use super::muxer::Signs;
 use super::sources::Sources;
@@ -18,13 +18,10 @@ use crate::network::Settings;
 
 /// After this long libp2p gives up a ping and tries another stream. `connections.rs` decides whether the peer is gone.
 const PING_TIME: Duration = Duration::from_secs(60);
-/// Connections from outside that may be in their handshake.
-const PENDING_INBOUND: u32 = 512;
 
 #[derive(NetworkBehaviour)]
 pub(super) struct Behaviour {
-    pub(super) limits: connection_limits::Behaviour,
-    sources: Sources,
+    pub(super) sources: Sources,
     pub(super) streams: Streams,
     pub(super) gossip: gossipsub::Behaviour,
     identify: identify::Behaviour,
@@ -51,7 +48,6 @@ pub(super) fn behaviour(
     let ping = ping::Config::new().with_interval(settings.heartbeat).with_timeout(PING_TIME);
     let faults = settings.faults();
     Ok(Behaviour {
-        limits: connection_limits::Behaviour::new(limits(false)),
         sources: Sources::default(),
         streams: Streams::new(if faults.is_released { 1 } else { faults.edition() }, signs.clone()),
         gossip: topics::behaviour(keys)?,
@@ -65,13 +61,6 @@ pub(super) fn behaviour(
         #[cfg(not(target_family = "wasm"))]
         punch: super::punch::Punch::new(keys.public().to_peer_id()),
     })
-}
-
-/// A paused node has no connections. Otherwise `places.rs` limits the established ones.
-pub(super) fn limits(paused: bool) -> connection_limits::ConnectionLimits {
-    connection_limits::ConnectionLimits::default()
-        .with_max_pending_incoming(Some(if paused { 0 } else { PENDING_INBOUND }))
-        .with_max_established(paused.then_some(0))
 }
 
 #[cfg(not(target_family = "wasm"))]

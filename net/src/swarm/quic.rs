@@ -11,7 +11,7 @@ use libp2p::{Multiaddr, PeerId, Swarm};
 use tokio::sync::oneshot;
 use tokio::sync::oneshot::error::TryRecvError;
 
-use super::behaviour::{Behaviour, limits};
+use super::behaviour::Behaviour;
 use super::streams::{Open, Purpose};
 use crate::host::{Instant, sleep, timeout};
 use crate::network::Stream;
@@ -101,7 +101,7 @@ impl Quic {
         if self.connections.is_empty() {
             return;
         }
-        *swarm.behaviour_mut().limits.limits_mut() = limits(true);
+        swarm.behaviour_mut().sources.is_paused = true;
         self.connections.retain(|id| swarm.close_connection(*id));
         let closed = async {
             while !self.connections.is_empty() {

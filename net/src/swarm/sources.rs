@@ -1,7 +1,9 @@
 //! Limits the pending inbound connections of each source address, so that one address cannot lock out the others.
 //!
 //! A peer's identity is known only after the handshake, and a silent connection holds its slot for seconds. So each
-//! address gets a few slots of a much larger total.
+//! address gets a few slots of a much larger total. `places.rs` limits the established connections.
+//!
+//! libp2p's `connection_limits` is not used, because it keeps an entry for each peer that has ever connected.
 
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -20,23 +22,32 @@ use thiserror::Error;
 
 /// Maximum pending connections of one address.
 const EACH: usize = 32;
+/// The same for all addresses together.
+const ALL: usize = 512;
 
 #[derive(Debug, Error)]
-#[error("{0} sets up too many connections at once")]
-struct TooMany(IpAddr);
+enum Refusal {
+    #[error("too many connections are being set up at once")]
+    TooMany,
+    #[error("this node is paused")]
+    Paused,
+}
 
-/// The pending inbound connections, and their source addresses.
 #[derive(Default)]
-pub(super) struct Sources(HashMap<ConnectionId, IpAddr>);
+pub(super) struct Sources {
+    /// The pending inbound connections, and their source addresses.
+    pending: HashMap<ConnectionId, Option<IpAddr>>,
+    /// A paused node refuses all connections, also those that it has begun to dial.
+    pub(super) is_paused: bool,
+}
 
 impl Sources {
-    fn begin(&mut self, connection: ConnectionId, from: &Multiaddr) -> Result<(), TooMany> {
-        let Some(source) = source(from) else { return Ok(()) };
-        if self.0.values().filter(|other| **other == source).count() >= EACH {
-            return Err(TooMany(source));
+    fn admit(&self) -> Result<dummy::ConnectionHandler, ConnectionDenied> {
+        if self.is_paused {
+            Err(ConnectionDenied::new(Refusal::Paused))
+        } else {
+            Ok(dummy::ConnectionHandler)
         }
-        self.0.insert(connection, source);
-        Ok(())
     }
 }
 
@@ -68,7 +79,14 @@ impl NetworkBehaviour for Sources {
         _: &Multiaddr,
         from: &Multiaddr,
     ) -> Result<(), ConnectionDenied> {
-        self.begin(connection, from).map_err(ConnectionDenied::new)
+        self.admit()?;
+        let source = source(from);
+        let same = self.pending.values().filter(|other| source.is_some() && **other == source);
+        if self.pending.len() >= ALL || same.count() >= EACH {
+            return Err(ConnectionDenied::new(Refusal::TooMany));
+        }
+        self.pending.insert(connection, source);
+        Ok(())
     }
 
     fn handle_established_inbound_connection(
@@ -78,8 +96,8 @@ impl NetworkBehaviour for Sources {
         _: &Multiaddr,
         _: &Multiaddr,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        self.0.remove(&connection);
-        Ok(dummy::ConnectionHandler)
+        self.pending.remove(&connection);
+        self.admit()
     }
 
     fn handle_established_outbound_connection(
@@ -90,12 +108,12 @@ impl NetworkBehaviour for Sources {
         _: Endpoint,
         _: PortUse,
     ) -> Result<THandler<Self>, ConnectionDenied> {
-        Ok(dummy::ConnectionHandler)
+        self.admit()
     }
 
     fn on_swarm_event(&mut self, event: FromSwarm<'_>) {
         if let FromSwarm::ListenFailure(failure) = event {
-            self.0.remove(&failure.connection_id);
+            self.pending.remove(&failure.connection_id);
         }
     }
 
@@ -135,6 +153,26 @@ mod tests {
                 &Multiaddr::empty(),
             )
             .expect("it is there");
-        assert_eq!(sources.0.len(), 2 * EACH, "established connections are not counted");
+        assert_eq!(sources.pending.len(), 2 * EACH + 100, "established connections are not counted");
+    }
+
+    #[test]
+    fn the_total_is_limited_and_a_pause_refuses_all() {
+        let (mut sources, at, id) = (Sources::default(), Multiaddr::empty(), ConnectionId::new_unchecked);
+        let taken =
+            (0..2 * ALL).filter(|n| sources.handle_pending_inbound_connection(id(*n), &at, &at).is_ok());
+        assert_eq!(taken.count(), ALL);
+        for is_paused in [true, false] {
+            sources.is_paused = is_paused;
+            let (peer, port) = (PeerId::random(), PortUse::New);
+            let refused = [
+                sources.handle_established_inbound_connection(id(0), peer, &at, &at).is_err(),
+                sources.handle_pending_inbound_connection(id(0), &at, &at).is_err(),
+                sources
+                    .handle_established_outbound_connection(id(ALL), peer, &at, Endpoint::Dialer, port)
+                    .is_err(),
+            ];
+            assert_eq!(refused, [is_paused; 3]);
+        }
     }
 }

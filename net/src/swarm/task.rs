@@ -16,7 +16,7 @@ use litemap::LiteMap;
 use tokio::sync::{mpsc, watch};
 use tracing::debug;
 
-use super::behaviour::{Behaviour, BehaviourEvent, limits};
+use super::behaviour::{Behaviour, BehaviourEvent};
 use super::circuits::Circuits;
 use super::connections::{Connections, remote_address};
 use super::dial::{self, Awaited, first_port, in_words};
@@ -241,7 +241,7 @@ impl Task {
 
     fn pause(&mut self, paused: bool) {
         self.paused = paused;
-        *self.swarm.behaviour_mut().limits.limits_mut() = limits(paused);
+        self.swarm.behaviour_mut().sources.is_paused = paused;
         if !paused {
             self.dialer.hurry();
             return;
