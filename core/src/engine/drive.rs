@@ -88,6 +88,7 @@ impl<S: Store> Engine<S> {
         hello
             .into_iter()
             .chain(download)
+            .chain(self.turns.next_at)
             .chain(self.expires_at())
             .chain(self.presence_due())
             .chain(
@@ -97,12 +98,17 @@ impl<S: Store> Engine<S> {
             .filter(|_| self.failed.is_none())
     }
 
-    /// Restarts the timeout of the snapshot that is being received, if `is_moving` says that its session's line is only slow.
+    /// Restarts the timeout of a snapshot or a log that is being received, if `is_moving` says that its line is only slow.
     ///
-    /// Call it before a `Tick`. A very slow snapshot still yields to a waiting peer.
-    pub fn extend_download(&mut self, now: Now, is_moving: impl FnOnce(SessionId) -> bool) {
+    /// Call it before a `Tick`. A very slow sender still yields to a waiting peer.
+    pub fn extend_download(&mut self, now: Now, is_moving: impl Fn(SessionId) -> bool) {
         if let Some(download) = self.download.as_mut().filter(|download| is_moving(download.session)) {
             download.extend(now);
+        }
+        for (id, session) in self.sessions.iter_mut().filter(|_| self.turns.next_at.is_some()) {
+            if session.turn.is_running(&self.space.durable.heads) && is_moving(*id) {
+                session.turn.extend(now);
+            }
         }
     }
 
@@ -186,6 +192,7 @@ impl<S: Store> Engine<S> {
                 });
             }
         }
+        self.give_turns(&ids);
         for id in ids {
             self.with_session(id, &mut Session::advance);
         }

@@ -311,7 +311,11 @@ impl<S: Store> Engine<S> {
         let fits_few = matches!(received.delta.deps, Deps::Digest(_));
         let mut queue = VecDeque::from([received]);
         let author = queue.front().map(|received| received.device);
+        let log_end = self.space.log.bounds.next;
         let applied = self.space.apply_received(self.now, &mut queue, false, author)?;
+        if let Some(holder) = holder {
+            self.note_source(holder, log_end);
+        }
         if let Some(session) = holder.and_then(|id| self.sessions.get_mut(&id)) {
             session.owe_receipt(last, matches!(applied, Applied::Done(_)));
         }

@@ -9,6 +9,7 @@ use crate::engine::parts::early::Early;
 use crate::engine::parts::expiring::Expiring;
 use crate::engine::parts::flight::Flight;
 use crate::engine::parts::presence::Presence;
+use crate::engine::parts::turns::Turns;
 use crate::identity::Identity;
 use crate::replica::{OpenError, Space};
 use crate::store::{Store, StoreError};
@@ -40,6 +41,7 @@ pub struct Engine<S> {
     pub(super) merge_rest: u64,
     /// Before this time, announced deltas are requested within a second instead of at once.
     pub(super) asks_at: u64,
+    pub(super) turns: Turns,
     pub(super) expiring: Expiring,
     pub(super) presence: Presence,
     pub(super) sightings: Presence,
@@ -78,6 +80,7 @@ impl<S: Store> Engine<S> {
             rests_until: 0,
             merge_rest: 0,
             asks_at: 0,
+            turns: Turns::default(),
             expiring: Expiring::default(),
             presence: Presence::default(),
             sightings: Presence::default(),
@@ -95,6 +98,7 @@ impl<S: Store> Engine<S> {
     /// Runs a step of one session. An error ends that session, or stops the engine.
     pub(super) fn with_session(&mut self, id: SessionId, run: Run<'_, S>) {
         let push = self.pushes_on_streams(self.sessions.len());
+        let (has_other_peers, log_end) = (self.sessions.len() > 1, self.space.log.bounds.next);
         let Some(session) = self.sessions.get_mut(&id) else { return };
         let mut hello_others = None;
         let mut context = Context {
@@ -105,6 +109,8 @@ impl<S: Store> Engine<S> {
             out: &mut self.out,
             download: &mut self.download,
             push,
+            has_other_peers,
+            preview_above: self.turns.preview_above,
             send_budget: &mut self.send_budget,
             hello_others: &mut hello_others,
             sent: false,
@@ -113,7 +119,7 @@ impl<S: Store> Engine<S> {
         session.tally.end_turn(context.sent);
         self.met |= session.peer.is_known();
         match result {
-            Ok(()) => {}
+            Ok(()) => self.note_source(id, log_end),
             Err(End::Peer(reason)) => {
                 self.out.push_back(Output::Disconnect { session: id, reason });
                 self.end_session(id);
@@ -126,6 +132,29 @@ impl<S: Store> Engine<S> {
         }
     }
 
+    /// The log from `start` on came from the peer of a session. That peer sends it to its own neighbours too.
+    pub(super) fn note_source(&mut self, source: SessionId, start: u64) {
+        let range = start..self.space.log.bounds.next;
+        let Some(session) = self.sessions.get(&source).filter(|_| !range.is_empty()) else { return };
+        for id in session.peer.neighbours.clone().iter().chain([&source]) {
+            if let Some(session) = self.sessions.get_mut(id) {
+                session.outbox.on_served(range.clone());
+            }
+        }
+    }
+
+    /// Tells which other sessions lead to peers that are connected with the peer of `session`.
+    ///
+    /// Changes from that peer are not pushed to them. A wrong list delays a change until the next hello.
+    pub fn set_neighbours(&mut self, session: SessionId, neighbours: &[SessionId]) {
+        let Some(session) = self.sessions.get_mut(&session) else { return };
+        for id in core::mem::replace(&mut session.peer.neighbours, neighbours.to_vec()) {
+            if let Some(session) = self.sessions.get_mut(&id).filter(|_| !neighbours.contains(&id)) {
+                session.outbox.push_all();
+            }
+        }
+    }
+
     pub(super) const fn pushes_on_streams(&self, sessions: usize) -> bool {
         match self.config.push {
             Push::Streams => true,
@@ -135,6 +164,7 @@ impl<S: Store> Engine<S> {
     }
 
     pub(super) fn end_session(&mut self, id: SessionId) {
+        self.set_neighbours(id, &[]);
         self.sessions.remove(&id);
         if self.download.as_ref().is_some_and(|download| download.session == id) {
             self.download = None;

@@ -35,10 +35,11 @@ impl<S: Store> Engine<S> {
         is_same
     }
 
-    /// Asks for a receipt from each peer that is only [reported](Self::report_in_sync) to hold a dot.
+    /// Asks for a receipt from each peer that is only [reported](Self::report_in_sync) or [expected](Self::set_neighbours) to hold a dot.
     pub fn ask_for_receipts(&mut self, now: Now, dot: &Dot) {
         let durable = &self.space.durable;
         for session in self.sessions.values_mut().filter(|_| durable.heads.contains(dot)) {
+            session.outbox.push_all();
             if session.schedule.relies_on_report(durable.generation) && !session.peer.durable().contains(dot)
             {
                 session.schedule.hello_soon(now, 0);

@@ -20,6 +20,7 @@ mod side;
 mod status;
 #[cfg(test)]
 mod tests;
+mod turns;
 mod undo;
 
 pub use crate::boundary::{

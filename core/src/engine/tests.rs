@@ -41,6 +41,7 @@ mod renaming;
 mod scans;
 mod side;
 mod signed;
+mod sources;
 mod tokens;
 mod two_hubs;
 mod typing;

@@ -19,6 +19,9 @@ pub(crate) struct Context<'a, S> {
     pub(crate) download: &'a mut Option<Download>,
     /// Whether new commits are pushed on streams.
     pub(crate) push: bool,
+    pub(crate) has_other_peers: bool,
+    /// See [`Engine::preview_above`](crate::engine::Engine::preview_above).
+    pub(crate) preview_above: usize,
     /// See [`Engine::limit_sending`](crate::engine::Engine::limit_sending).
     pub(crate) send_budget: &'a mut Option<usize>,
     /// If set, all other sessions send a hello once this generation is durable.

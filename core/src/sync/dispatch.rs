@@ -27,12 +27,16 @@ impl Session {
         if !self.peer.has_greeted && !matches!(message, Message::Hello(_) | Message::Root(_)) {
             return Err(MISBEHAVED);
         }
-        self.inbox.count(&message);
+        let is_preview = matches!(&message, Message::Deltas(frame) if frame.deltas.is_empty());
+        if message.is_data() && !is_preview {
+            self.inbox.count(1 + self.turn.run(cx.now));
+        }
         self.tally.on_received(&message);
         match message {
             Message::Hello(hello) => self.on_hello(cx, &hello)?,
             Message::Root(claim) => self.on_root(cx, claim)?,
             Message::Vector(vector) => self.on_vector(cx, &vector)?,
+            Message::Deltas(preview) if is_preview => self.on_preview(cx, &preview),
             Message::Deltas(deltas) => self.on_deltas(cx, &deltas)?,
             Message::Ack(ack) => self.outbox.on_ack(ack, &mut self.peer)?,
             Message::YouWere(you_were) => self.on_you_were(cx, &you_were)?,

@@ -19,6 +19,23 @@ pub(crate) struct Packed {
     pub(super) ends: BTreeMap<ReplicaId, u64>,
 }
 
+/// Whether the deltas in `range` that `peer` lacks have more than `bytes`.
+pub(super) fn exceeds<S: Store>(
+    space: &Space<S>,
+    range: Range<u64>,
+    peer: &VersionVector,
+    bytes: usize,
+) -> Result<bool, StoreError> {
+    let mut sum = 0;
+    log::scan(space.overlay.store(), range.start, &mut |logged| {
+        if logged.arrival < range.end && !peer.contains(&logged.last) {
+            sum += logged.stored.delta.len();
+        }
+        Ok(logged.arrival + 1 < range.end && sum <= bytes)
+    })?;
+    Ok(sum > bytes)
+}
+
 /// Packs one frame of the deltas in `range` that `peer` lacks, and advances both. If `may_name`, rows are named by known dots.
 /// `previous` gets a record and the peer's seq of its replica.
 pub(super) fn pack_log<S: Store>(

@@ -7,6 +7,7 @@
 //!    as a sum, followed by `Rest` or `Vector`. Each side checks the peer's entry for its own id before it sends own deltas.
 //! 3. The sender sends `Deltas` if its log reaches back to the receiver's vector, and a [`snapshot`] otherwise.
 //!    [`pack`], [`deltas`] and [`hashed`] omit what the receiver already knows. [`table`] and [`frame`] encode the rest.
+//!    Many deltas follow a preview, which the receiver answers when no other peer is sending the same ones.
 //! 4. A side sends `Root` when it has sent everything and settled all it received, or `Settled` if an acknowledgement is due too.
 //!    Equal claims prove that both are in sync. Two replicas that each changed a few rows exchange six messages.
 //! 5. The stream stays open, and committed deltas follow at once. A new hello follows a snapshot commit or dropped data.

@@ -65,7 +65,7 @@ async fn cost(setups: impl Iterator<Item = Setup>, text: &str) -> u64 {
     (sent() - before) / others as u64
 }
 
-/// A write cost each receiver eight times as much with 40 nodes as with 5.
+/// A write cost each receiver eight times as much with 40 nodes as with 5. In a small mesh, all nodes forwarded it to each other.
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cost_for_each_receiver_does_not_grow_with_the_mesh() {
     let size = sample_or(14, 40);
@@ -73,17 +73,18 @@ async fn the_cost_for_each_receiver_does_not_grow_with_the_mesh() {
     let large: String = random(30_000).into_iter().map(|byte| char::from(b' ' + byte % 95)).collect();
     // On a machine that stalls, reports come late and nodes compare after all. That only adds bytes, so the best run counts.
     for _ in 0..3 {
-        let (small, wide, members, fetched) = tokio::join!(
+        let (small, wide, members, fetched, pushed) = tokio::join!(
             cost(open(5), "x"),
             cost(open(size), "x"),
             cost(closed(size), "x"),
-            cost(open(10), &large)
+            cost(open(10), &large),
+            cost(open(4), &large)
         );
         println!(
-            "bytes for each receiver: {small} of 5, {wide} of {size}, {members} of {size} members, {fetched} for 30 kB"
+            "bytes for each receiver: {small} of 5, {wide} of {size}, {members} of {size} members, {fetched} and {pushed} for 30 kB"
         );
         // Five nodes compare in pairs. A wide mesh costs less only if reports spare those comparisons.
-        if wide.max(members) < small.min(700) && fetched < 35_000 {
+        if wide.max(members) < small.min(700) && fetched.max(pushed) < 35_000 {
             return;
         }
     }
@@ -105,6 +106,15 @@ async fn released_devices_in_a_mesh_get_changes_and_presence_without_a_hello() {
     for node in [&nodes[1], &nodes[6]] {
         eventually("both are present", || node.replica.present().expect("it is open").len() == 2).await;
     }
+}
+
+/// It has no time to wait for its turn.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_closing_node_still_sends_its_last_large_write() {
+    let nodes = mesh(open(3), Duration::from_secs(3600)).await;
+    nodes[0].put("k", &"x".repeat(50_000));
+    nodes[0].replica.close().await;
+    eventually("the change arrives", || nodes[1..].iter().all(|node| node.status().rows == 1)).await;
 }
 
 /// A report that others are in sync is no receipt, so a node that did not write has to ask them.

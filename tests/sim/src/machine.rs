@@ -183,7 +183,18 @@ impl Machine {
     /// Gives the engine an input.
     pub fn handle(&mut self, at_us: u64, input: Input) {
         let now = self.now(at_us);
+        let connected = if let Input::Connected { session, .. } = input { Some(session) } else { None };
         self.engine_mut().handle(now, input);
+        let Some(session) = connected else { return };
+        // The time serves as a random number. The deltas of a schedule are too small for the default.
+        if at_us.is_multiple_of(3) {
+            self.engine_mut().preview_above(1 << (at_us % 11));
+        }
+        // The lists are often wrong, which may only cost time.
+        if at_us.is_multiple_of(2) {
+            let neighbours: Vec<_> = (session.0.saturating_sub(8)..session.0 + 8).map(SessionId).collect();
+            self.engine_mut().set_neighbours(session, &neighbours);
+        }
     }
 
     /// The engine's next output.

@@ -4,3 +4,4 @@ pub(super) mod early;
 pub(super) mod expiring;
 pub(super) mod flight;
 pub(super) mod presence;
+pub(super) mod turns;

@@ -9,7 +9,7 @@
 //! | 0 | Hello | the sender's durable state; asks for what it lacks | |
 //! | 1 | Root | the state in short: the proof after a catch-up, and the answer to an equal hello | |
 //! | 2 | Vector | a vector that was too wide for the hello | |
-//! | 3 | Deltas | a range of the log | yes |
+//! | 3 | Deltas | a range of the log; without deltas, a preview of one | yes |
 //! | 4 | Ack | the number of data frames received, and durable | |
 //! | 5 | YouWere | a signed head that is further than the peer reported | |
 //! | 6 | BulkOffer | offers a snapshot when the vector is too wide for `Offer` | |

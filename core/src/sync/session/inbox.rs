@@ -9,7 +9,7 @@ use crate::replica::Space;
 use crate::state::{Applied, Received};
 use crate::store::{Store, StoreError};
 use crate::sync::deltas::{Linker, Tails, Unlinked};
-use crate::sync::message::{Ack, Deltas, Key, Message, Tag};
+use crate::sync::message::{Ack, Deltas, Key, Tag};
 use crate::sync::session::peer::Peer;
 
 const FRAMES_PER_ACK: u64 = 2;
@@ -39,8 +39,8 @@ pub(crate) struct Inbox {
 }
 
 impl Inbox {
-    pub(crate) fn count(&mut self, message: &Message) {
-        self.received += u64::from(message.is_data());
+    pub(crate) const fn count(&mut self, frames: u64) {
+        self.received += frames;
     }
 
     pub(crate) fn is_empty(&self) -> bool {

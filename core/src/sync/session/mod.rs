@@ -10,6 +10,7 @@ mod receipts;
 mod schedule;
 mod summary;
 mod traffic;
+mod turn;
 
 use crate::boundary::{Now, Role};
 use crate::id::Dot;
@@ -17,6 +18,7 @@ use crate::state::Heads;
 use crate::sync::end::{End, MISBEHAVED};
 use crate::sync::message::Key;
 use crate::sync::snapshot::{SnapshotReceiver, SnapshotSender};
+pub(super) use receipts::receipt;
 pub(super) use summary::Unlisted;
 
 /// The sync protocol's state for one stream with one peer.
@@ -30,8 +32,9 @@ pub(crate) struct Session {
     pub(super) summary: summary::Summary,
     pub(crate) schedule: schedule::Schedule,
     pub(crate) proof: proof::Proof,
-    pub(super) outbox: outbox::Outbox,
+    pub(crate) outbox: outbox::Outbox,
     pub(crate) inbox: inbox::Inbox,
+    pub(crate) turn: turn::Turn,
     pub(super) receipts: receipts::Receipts,
     pub(super) sender: SnapshotSender,
     pub(crate) receiver: SnapshotReceiver,
@@ -71,6 +74,7 @@ impl Session {
     /// The frames in the failed commit are lost, and memory is back at its state before them.
     pub(crate) fn on_commit_failed(&mut self, now: Now) {
         self.drop_queue(now);
+        self.outbox.push_all();
         self.inbox.on_commit_failed();
         self.schedule.on_commit_failed();
     }

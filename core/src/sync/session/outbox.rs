@@ -1,6 +1,7 @@
 //! The sending side of a session: the log cursor, and the window of unacknowledged data frames.
 
 use alloc::collections::VecDeque;
+use core::ops::Range;
 
 use crate::id::ReplicaId;
 use crate::replica::Space;
@@ -20,6 +21,12 @@ pub(crate) struct Outbox {
     cursor: u64,
     /// The end of the log at the last hello. Sending stops there unless commits are pushed.
     until: u64,
+    /// The end of the log at the last preview.
+    previewed: u64,
+    /// The log waits until the peer has acknowledged this many frames.
+    awaited: u64,
+    /// Log positions that another device sends to the peer. They are pushed only before a later delta.
+    served: Range<u64>,
     /// The peer could not resolve a row that was named by a dot, so rows are sent with their keys.
     uses_keys: bool,
     /// Sent deltas that are not yet durable at the peer: the frame's number, a replica and its last seq.
@@ -37,7 +44,35 @@ impl Outbox {
 
     /// The log position at which sending stops, if the cursor has not reached it.
     pub(crate) fn pending_until(&self, log_end: u64, push: bool) -> Option<u64> {
-        Some(if push { log_end } else { self.until.min(log_end) }).filter(|until| self.cursor < *until)
+        let until = match push {
+            _ if self.peer_ack.received < self.awaited => return None,
+            _ if self.cursor < self.previewed => self.previewed,
+            true if self.served.end < log_end => log_end,
+            true => self.until.max(self.served.start),
+            false => self.until,
+        };
+        Some(until.min(log_end)).filter(|until| self.cursor < *until)
+    }
+
+    /// The range from the cursor to `until`, unless a preview covers it.
+    pub(crate) fn unpreviewed(&self, until: u64) -> Option<Range<u64>> {
+        (self.previewed <= self.cursor).then_some(self.cursor..until)
+    }
+
+    /// The log up to `log_end` needs no further preview. If it `waits`, it is sent once the next frame is acknowledged.
+    pub(crate) const fn on_preview(&mut self, log_end: u64, waits: bool) {
+        (self.previewed, self.awaited) = (log_end, if waits { self.sent + 1 } else { 0 });
+    }
+
+    /// The peer gets these new log positions from another device.
+    pub(crate) const fn on_served(&mut self, range: Range<u64>) {
+        let start = if self.served.end == range.start { self.served.start } else { range.start };
+        self.served = start..range.end;
+    }
+
+    /// Stops relying on other devices for the log so far.
+    pub(crate) const fn push_all(&mut self) {
+        self.served = 0..0;
     }
 
     /// Packs the next deltas that the peer lacks, and moves the cursor past them.

@@ -5,6 +5,7 @@
 
 use alloc::vec::Vec;
 
+use crate::boundary::SessionId;
 use crate::clock::VersionVector;
 use crate::id::{DeviceKey, Dot};
 use crate::planted::Rule;
@@ -37,6 +38,8 @@ pub(crate) struct Peer {
     /// The peer stores nothing durably.
     pub(in crate::sync) is_volatile: bool,
     pub(super) durable: VersionVector,
+    /// The sessions whose peers get changes directly from this one.
+    pub(crate) neighbours: Vec<SessionId>,
     /// In a closed space, the device whose quota applies.
     pub(in crate::sync) device: Option<DeviceKey>,
 }

@@ -44,12 +44,15 @@ impl Receipts {
             self.generation = Some(generation);
             return None;
         }
-        let entries = self.owed.iter().filter_map(|dot| entry(space, key, &dot.replica)).collect();
+        let receipt = receipt(space, key, &self.owed);
         self.owed.retain(|dot| !heads.contains(dot));
         self.generation = Some(generation).filter(|_| !self.owed.is_empty());
-        Some(Vector {
-            entries: BoundedVec::new(entries).expect("a hello lists no more than a vector"),
-            last: false,
-        })
+        Some(receipt)
     }
+}
+
+/// The durable heads of the replicas of some dots.
+pub(crate) fn receipt<S: Store>(space: &Space<S>, key: Key, dots: &[Dot]) -> Vector {
+    let entries = dots.iter().filter_map(|dot| entry(space, key, &dot.replica)).collect();
+    Vector { entries: BoundedVec::new(entries).expect("no message lists more than a vector"), last: false }
 }

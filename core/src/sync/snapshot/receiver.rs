@@ -3,6 +3,9 @@
 use crate::boundary::Now;
 use crate::sync::message::Offer;
 
+/// The most offers that are declined in a row.
+const DECLINES: u8 = 3;
+
 #[derive(Default)]
 pub(crate) struct SnapshotReceiver {
     /// The peer's offer. It waits until everything that it assumes here is durable.
@@ -18,6 +21,8 @@ pub(crate) struct SnapshotReceiver {
     refused_at: Option<u64>,
     /// The end of a pause, and the number of committed snapshots at its start.
     pause: (u64, u64),
+    /// Outdated offers that were declined in a row.
+    declined: u8,
     /// The snapshot that is being merged came from this peer.
     is_merging: bool,
 }
@@ -38,6 +43,12 @@ impl SnapshotReceiver {
 
     pub(crate) const fn on_hello(&mut self, peer_seq: u64) {
         self.peer_seq = peer_seq;
+    }
+
+    /// Whether to ask for a new offer. That is bounded, because an offer of a fork looks outdated too.
+    pub(crate) const fn declines(&mut self, is_outdated: bool) -> bool {
+        self.declined = if is_outdated && self.declined < DECLINES { self.declined + 1 } else { 0 };
+        self.declined > 0
     }
 
     pub(crate) const fn refuse(&mut self) {

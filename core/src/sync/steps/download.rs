@@ -1,16 +1,19 @@
 //! Requests a snapshot, passes its frames to the download, and starts the merge.
 
+use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::boundary::Event;
+use crate::id::ReplicaId;
 use crate::limits::CHUNK_RUNS;
 use crate::replica::RemovalPermit;
 use crate::row::DotRuns;
+use crate::state::Heads;
 use crate::store::Store;
 use crate::sync::context::Context;
 use crate::sync::end::End;
 use crate::sync::message::{
-    Accept, BulkAsk, BulkChunk, BulkEnd, BulkHeads, Compared, Deltas, Message, Offer,
+    Accept, BulkAsk, BulkChunk, BulkEnd, BulkHeads, Compared, Deltas, Message, Offer, Tag,
 };
 use crate::sync::session::Session;
 use crate::sync::snapshot::{Begin, Comparison, Download};
@@ -21,6 +24,17 @@ fn must_queue<S: Store>(cx: &mut Context<'_, S>) -> bool {
         download.on_offer_from(cx.id);
     }
     cx.is_busy()
+}
+
+/// Whether most of the changes that an offer would send have arrived from other peers by now.
+fn is_outdated(offer: &Offer, names: &BTreeMap<Tag, ReplicaId>, heads: &Heads) -> bool {
+    let (mut known, mut new) = (0_u64, 0_u64);
+    for offered in offer.replicas.iter() {
+        let seq = names.get(&offered.replica).map_or(0, |id| heads.seq(id)).min(offered.seq);
+        known = known.saturating_add(seq.saturating_sub(offered.seen));
+        new = new.saturating_add(offered.seq - seq);
+    }
+    known > new
 }
 
 impl Session {
@@ -54,6 +68,11 @@ impl Session {
             return Ok(());
         }
         let names = self.names.current(cx.space, key);
+        let is_outdated =
+            !self.peer.forks.need_snapshot() && is_outdated(&offer, names, &cx.space.durable.heads);
+        if self.receiver.declines(is_outdated) {
+            return self.send_hello(cx);
+        }
         match Comparison::begin(cx.space, key, names, &offer)? {
             Begin::Later => self.receiver.offer = Some(offer),
             Begin::Unknown => self.schedule.report_drop(cx.now),

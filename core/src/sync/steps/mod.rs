@@ -4,6 +4,7 @@
 
 mod download;
 mod hello;
+mod preview;
 mod prove;
 mod push;
 mod replay;

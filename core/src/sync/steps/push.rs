@@ -3,6 +3,7 @@
 use crate::store::Store;
 use crate::sync::context::Context;
 use crate::sync::end::End;
+use crate::sync::log::exceeds;
 use crate::sync::message::Message;
 use crate::sync::session::Session;
 
@@ -27,6 +28,11 @@ impl Session {
         if !self.may_publish(cx) || self.sender.awaits_answer || self.sender.upload.is_some() {
             return Ok(());
         }
+        // An own delta can be sealed in the same step in which others arrive.
+        if cx.space.replica().is_some_and(|own| self.peer.vector.seq(&own) < cx.space.durable.heads.seq(&own))
+        {
+            self.outbox.push_all();
+        }
         while let Some(until) = self.outbox.pending_until(cx.space.durable.log.next, cx.push)
             && self.may_send(cx)
         {
@@ -35,6 +41,12 @@ impl Session {
             // The log may have been trimmed past a slow peer, or a merged snapshot may have added dots that it never held.
             if !cx.space.log_covers(&self.peer.vector) {
                 return self.offer_snapshot(cx);
+            }
+            if let Some(range) = self.outbox.unpreviewed(until)
+                && exceeds(cx.space, range, &self.peer.vector, cx.preview_above)?
+            {
+                self.send_preview(cx);
+                continue;
             }
             let packed =
                 self.outbox.next_frame(cx.space, &mut self.peer, self.key, until, cx.config.chunk_bytes)?;

@@ -23,6 +23,8 @@ use crate::wire::MESH;
 const LISTED: usize = 256;
 /// How many of the devices between a sender and a receiver forward a message.
 const FORWARDERS: usize = 2;
+/// With more neighbours, the engine is not told which of them are connected. It then uses gossip anyway.
+const FEW: usize = 16;
 /// How long changes of the list are gathered.
 const LIST_DELAY: Duration = Duration::from_millis(300);
 /// How long a report waits for missing receipts. It must arrive within a second, when the first routine hellos are due.
@@ -104,12 +106,23 @@ pub(super) struct Mesh {
     list_at: Option<Instant>,
     reports_until: Option<Instant>,
     proofs: Option<Proofs>,
+    /// The engine has not been told the current lists.
+    has_new_links: bool,
 }
 
 impl Mesh {
     pub(super) fn new(own: &PeerId) -> Self {
         let (own, neighbours, list) = (tag(own), LiteMap::new(), Vec::new());
-        Self { own, neighbours, list, version: 0, list_at: None, reports_until: None, proofs: None }
+        Self {
+            own,
+            neighbours,
+            list,
+            version: 0,
+            list_at: None,
+            reports_until: None,
+            proofs: None,
+            has_new_links: false,
+        }
     }
 
     pub(super) fn open(&mut self, session: SessionId, peer: PeerId, has_mesh: bool, is_inner: bool) {
@@ -122,7 +135,7 @@ impl Mesh {
     /// The peer holds the space. The first call returns whether it understands mesh frames.
     pub(super) fn activate(&mut self, session: SessionId, now: Instant) -> Option<bool> {
         let neighbour = self.neighbours.get_mut(&session).filter(|neighbour| !neighbour.is_active)?;
-        neighbour.is_active = true;
+        (neighbour.is_active, self.has_new_links) = (true, true);
         self.list_at.get_or_insert(now + LIST_DELAY);
         Some(neighbour.has_mesh)
     }
@@ -148,7 +161,18 @@ impl Mesh {
         if !list.is_empty() && neighbour.sent != self.version {
             self.list_at.get_or_insert(now + LIST_DELAY);
         }
-        (neighbour.list, neighbour.has_mesh) = (list, true);
+        (neighbour.list, neighbour.has_mesh, self.has_new_links) = (list, true, true);
+    }
+
+    /// After a change, passes each session to `tell`, with those whose peers are on its list.
+    pub(super) fn tell_links(&mut self, mut tell: impl FnMut(SessionId, &[SessionId])) {
+        if self.neighbours.len() > FEW || !std::mem::take(&mut self.has_new_links) {
+            return;
+        }
+        for (session, neighbour) in self.neighbours.iter() {
+            let listed = self.neighbours.iter().filter(|(_, it)| !it.is_inner && neighbour.lists(&it.tag));
+            tell(*session, &listed.map(|(session, _)| *session).collect::<Vec<_>>());
+        }
     }
 
     /// The sessions that get a message, each with whether it understands mesh frames. `from` sent it to this device.

@@ -170,6 +170,7 @@ impl Driver {
         let (now, sent) = (out.shared.clock.now(), out.gossip.sent);
         if let Some(engine) = &mut out.shared.state().engine {
             engine.limit_sending(None);
+            engine.preview_above(usize::MAX);
             // Peers need not wait for these to expire.
             engine.set_presence(now, None, 0);
             engine.set_sightings(now, None, 0);

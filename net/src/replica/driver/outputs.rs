@@ -24,6 +24,11 @@ pub(super) struct Outputs {
 impl Outputs {
     pub(super) fn drain(&mut self) {
         self.present_invitation();
+        self.streams.mesh.tell_links(|session, neighbours| {
+            if let Some(engine) = &mut self.shared.state().engine {
+                engine.set_neighbours(session, neighbours);
+            }
+        });
         // Streams whose peers do not read. They end after the outputs that the engine has already made for them.
         let mut stuck = Vec::new();
         loop {

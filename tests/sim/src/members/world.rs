@@ -101,7 +101,11 @@ impl World {
         let planted = self.planted;
         let config = Config { log_bytes, chunk_bytes: 200, push: Push::Off, planted, ..Config::new(space) };
         let engine = Engine::open(config, Box::new(key_of(number)), store, self.draw.seed());
-        let engine = engine.expect("a sound store");
+        let mut engine = engine.expect("a sound store");
+        // The races of quarrels need deltas that leave at once.
+        if self.twist != Twist::Quarrels && number.is_multiple_of(2) {
+            engine.preview_above(100);
+        }
         self.devices.push(Device { number, members, engine, config, commit: None });
         let last = self.devices.len() - 1;
         self.admit(last);
