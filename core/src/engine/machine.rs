@@ -80,7 +80,7 @@ impl<S: Store> Engine<S> {
             rests_until: 0,
             merge_rest: 0,
             asks_at: 0,
-            turns: Turns::default(),
+            turns: Turns::new(config.keeps),
             expiring: Expiring::default(),
             presence: Presence::default(),
             sightings: Presence::default(),

@@ -8,7 +8,8 @@ use crate::store::Store;
 use crate::sync::Session;
 
 impl<S: Store> Engine<S> {
-    /// Sets how many bytes of deltas are sent without waiting for a turn: 32 KiB by default. Current waits end.
+    /// Sets how many bytes of deltas are sent without waiting for a turn. Current waits end.
+    /// The default is 32 KiB, and unlimited for a device without storage.
     ///
     /// A host that is closing cannot wait for answers, and passes `usize::MAX`.
     pub fn preview_above(&mut self, bytes: usize) {

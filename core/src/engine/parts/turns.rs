@@ -7,8 +7,9 @@ pub(in crate::engine) struct Turns {
     pub(in crate::engine) next_at: Option<u64>,
 }
 
-impl Default for Turns {
-    fn default() -> Self {
-        Self { preview_above: 32 * 1024, next_at: None }
+impl Turns {
+    /// A device that `keeps` no data never waits: a tab that closes before the answer would lose its write.
+    pub(in crate::engine) const fn new(keeps: bool) -> Self {
+        Self { preview_above: if keeps { 32 * 1024 } else { usize::MAX }, next_at: None }
     }
 }

@@ -168,6 +168,19 @@ fn a_closing_device_sends_without_an_answer() {
 }
 
 #[test]
+fn a_device_without_storage_sends_without_an_answer() {
+    let mut group = Group::new(1 << 20);
+    let config = Config { keeps: false, ..group.engines[DEVICE].config };
+    let identity = Box::new(Ed25519::from_seed([4; 32]));
+    group.engines[DEVICE] = Engine::open(config, identity, MemoryStore::default(), [4; 32]).unwrap();
+    group.connect(DEVICE, &[1, 2]);
+    group.carry();
+    group.fill(DEVICE);
+    group.carry_but(|from, _| from != DEVICE);
+    assert!(group.are_equal(DEVICE, 1));
+}
+
+#[test]
 fn a_peer_with_other_changes_does_not_wait() {
     let mut group = Group::new(1 << 20);
     group.connect(DEVICE, &[1, 2]);
