@@ -102,8 +102,8 @@ impl World {
         let config = Config { log_bytes, chunk_bytes: 200, push: Push::Off, planted, ..Config::new(space) };
         let engine = Engine::open(config, Box::new(key_of(number)), store, self.draw.seed());
         let mut engine = engine.expect("a sound store");
-        // The races of quarrels need deltas that leave at once.
-        if self.twist != Twist::Quarrels && number.is_multiple_of(2) {
+        // The races of quarrels need deltas that leave at once, and short logs are there for snapshots.
+        if !matches!(self.twist, Twist::Quarrels | Twist::ShortLogs) && number.is_multiple_of(2) {
             engine.preview_above(100);
         }
         self.devices.push(Device { number, members, engine, config, commit: None });
