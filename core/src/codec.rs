@@ -88,6 +88,19 @@ pub(crate) fn common_prefix(one: &[u8], other: &[u8]) -> usize {
     at + one[at..].iter().zip(&other[at..]).take_while(|(one, other)| one == other).count()
 }
 
+/// A fast hash for tables in memory, whose upper bits are the best. It has no secret, so a peer can choose keys that collide.
+#[inline]
+pub(crate) fn fingerprint(key: &[u8]) -> u64 {
+    let mix = |state: u64, word: u64| (state.rotate_left(29) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+    let short = || key.iter().fold(1, |state, byte| state << 8 | u64::from(*byte));
+    let last = key.last_chunk().copied().map_or_else(short, u64::from_le_bytes);
+    // The last word comes first, so that it is mixed twice. Keys often differ only there.
+    key.as_chunks()
+        .0
+        .iter()
+        .fold(mix(key.len() as u64, last), |state, word| mix(state, u64::from_le_bytes(*word)))
+}
+
 /// Whether a value encodes to exactly these bytes, found out without encoding it into memory.
 fn encodes_to<T: Serialize>(value: &T, bytes: &[u8]) -> bool {
     postcard::serialize_with_flavor(value, Expected(bytes)) == Ok(true)

@@ -1,8 +1,12 @@
-//! Standalone `Rows` states: they survive encoding, and apply transactions once and in order.
+//! Rows in memory. Standalone states survive encoding, and apply transactions once and in order. A store finds many rows.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
 
 use rejoin_core::codec::{decode, encode};
-use rejoin_core::row::{Gap, Kind, Object, Payload, RowKey, Rows};
-use rejoin_core::{ReplicaId, Timestamp};
+use rejoin_core::row::{Entry, Gap, Kind, Object, Payload, RowKey, Rows};
+use rejoin_core::store::{Commit, MemoryStore, Store, Table};
+use rejoin_core::{Dot, ReplicaId, Timestamp};
 
 const A: ReplicaId = ReplicaId::from_u128(1);
 
@@ -50,4 +54,36 @@ fn a_transaction_is_one_delta_and_is_applied_once_and_in_order() {
     b.merge(&before);
     b.apply(&wide).unwrap();
     assert_eq!(b, crowd);
+}
+
+/// The unit tests use tiny leaves and tables. This test has the real sizes, at which the index becomes a hash table and a tree in turn.
+#[test]
+fn a_store_in_memory_finds_and_lists_many_scattered_rows() {
+    let objects = ["a", "a/long/path", "b"].map(|path| Object::new(Kind::LWW_MAP, path).unwrap());
+    let row = |number: u64| {
+        let element = format!("{:x}", number.wrapping_mul(0x2545_f491_4f6c_dd1d));
+        let key = objects[usize::try_from(number % 3).unwrap()].row(element.as_bytes()).unwrap();
+        let entry = Entry::new(&key, Dot::new(A, number), Timestamp(1), Payload::default());
+        (key.as_bytes().to_vec(), encode(&[entry][..]))
+    };
+    let (mut store, mut model) = (MemoryStore::new(), BTreeMap::new());
+    for numbers in [1..15_000, 15_000..15_100, 15_100..40_000] {
+        let removed: Vec<_> = numbers.clone().step_by(7).map(|number| row(number).0).collect();
+        let puts = numbers.clone().map(row).map(|(key, value)| (Table::Rows, key, Some(value)));
+        store.apply(&Commit::new(0, puts.collect())).unwrap();
+        let removals = removed.iter().map(|key| (Table::Rows, key.clone(), None));
+        store.apply(&Commit::new(0, removals.collect())).unwrap();
+        model.extend(numbers.map(row));
+        removed.iter().for_each(|key| drop(model.remove(key)));
+
+        for key in model.keys().chain(&removed) {
+            assert_eq!(store.get(Table::Rows, key).unwrap().as_ref(), model.get(key));
+        }
+        let mut expected = model.keys();
+        let scan = store.scan(Table::Rows, &[], &mut |key, _| {
+            assert_eq!(Some(key), expected.next().map(Vec::as_slice));
+            ControlFlow::Continue(())
+        });
+        assert_eq!((scan, expected.next()), (Ok(()), None));
+    }
 }

@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::clock::Timestamp;
-use crate::codec::{self, BoundedVec, number};
+use crate::codec::{self, BoundedVec, fingerprint, number};
 use crate::error::CodecError;
 use crate::gather::{gather, push_with};
 use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash};
@@ -235,16 +235,6 @@ impl Delta {
     }
 }
 
-fn fingerprint(key: &[u8]) -> u64 {
-    let mix = |state: u64, word: &[u8; 8]| {
-        (state.rotate_left(29) ^ u64::from_le_bytes(*word)).wrapping_mul(0x9e37_79b9_7f4a_7c15)
-    };
-    match key.last_chunk() {
-        Some(last) => key.as_chunks().0.iter().chain([last]).fold(key.len() as u64, mix),
-        None => key.iter().fold(1, |state, byte| state << 8 | u64::from(*byte)),
-    }
-}
-
 /// The first fields of a delta. Most readers of the log need no others.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct DeltaStart {
@@ -304,7 +294,7 @@ pub(crate) fn write_put(offset: u32, key: &RowKey, payload: &[u8], bytes: &mut V
 }
 
 /// Takes the offset, the key and the payload of a put.
-#[inline]
+#[cfg_attr(not(target_family = "wasm"), inline(always))]
 pub(crate) fn take_put<'a>(rest: &mut &'a [u8]) -> Result<(u32, &'a [u8], &'a [u8]), CodecError> {
     let offset = u32::try_from(number::take(rest)?).map_err(|_| CodecError::Malformed)?;
     Ok((offset, take_sized(rest)?, take_sized(rest)?))

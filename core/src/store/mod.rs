@@ -14,6 +14,8 @@ mod changes;
 mod dot_map;
 mod filter;
 pub(crate) mod format;
+mod hash_table;
+mod key_index;
 pub(crate) mod layer;
 pub(crate) mod log;
 mod memory;

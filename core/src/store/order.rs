@@ -64,6 +64,25 @@ pub(crate) struct Position {
 }
 
 impl Order {
+    /// An index of numbers with their keys, which must ascend. Each leaf keeps room for insertions.
+    pub(super) fn of_sorted(keys: &[(&[u8], u32)]) -> Self {
+        let node = |keys: &[(&[u8], u32)]| {
+            let prefix = &keys[0].0[..common_prefix(keys[0].0, keys[keys.len() - 1].0)];
+            let mut cells = Vec::with_capacity(LEAF);
+            cells.extend(keys.iter().map(|&(key, number)| Cell { head: head(&key[prefix.len()..]), number }));
+            Node { prefix: prefix.into(), cells }
+        };
+        let mut parts = keys.chunks(LEAF / 4 * 3);
+        let mut order = Self { first: parts.next().map(node).unwrap_or_default(), ..Self::default() };
+        for (keys, index) in parts.zip(0..) {
+            let mut leaf = Leaf { bound: keys[0].0.into(), node: node(keys), filter: Filter::default() };
+            leaf.refill_filter();
+            order.leaves.push(leaf);
+            order.root.insert(index as usize, index, &|index| &order.leaves[index as usize].bound);
+        }
+        order
+    }
+
     #[inline]
     pub(super) fn find(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Result<Position, Position> {
         let rank = self.rank(key);
@@ -88,6 +107,12 @@ impl Order {
     #[inline]
     pub(super) fn number(&self, position: Position) -> u32 {
         self.leaf(position.rank).cells[position.at].number
+    }
+
+    /// Whether a position is after all numbers.
+    #[inline]
+    pub(super) fn is_end(&self, Position { rank, at }: Position) -> bool {
+        rank == self.root.cells.len() && at == self.leaf(rank).cells.len()
     }
 
     /// A faster [`Order::insert`] of the number 0 into an empty index. Most transactions stage one row.
@@ -251,11 +276,20 @@ impl Iterator for Cursor<'_> {
 }
 
 /// Numbers in the order of their keys.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Node {
     /// All keys start with this.
     prefix: Bytes,
     cells: Vec<Cell>,
+}
+
+/// A copy keeps the capacity. Otherwise its first insertion would double the cells, beyond the size of a full leaf.
+impl Clone for Node {
+    fn clone(&self) -> Self {
+        let mut cells = Vec::with_capacity(self.cells.capacity());
+        cells.extend_from_slice(&self.cells);
+        Self { prefix: self.prefix.clone(), cells }
+    }
 }
 
 /// Packed into 12 bytes.
@@ -373,13 +407,13 @@ fn count_below(cells: &[Cell], head: u64) -> usize {
 }
 
 #[inline]
-fn head(rest: &[u8]) -> u64 {
+pub(super) fn head(rest: &[u8]) -> u64 {
     let short = || rest.iter().rev().fold(0, |head, byte| head >> 8 | u64::from(*byte) << 56);
     rest.first_chunk().copied().map_or_else(short, u64::from_be_bytes)
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use alloc::collections::BTreeMap;
 
     use quickcheck::{Arbitrary, Gen};
@@ -389,7 +423,7 @@ mod tests {
 
     /// Keys with common prefixes, and with zeros where other keys end.
     #[derive(Clone, Debug)]
-    struct Key(Vec<u8>);
+    pub(in crate::store) struct Key(pub(in crate::store) Vec<u8>);
 
     impl Arbitrary for Key {
         fn arbitrary(g: &mut Gen) -> Self {

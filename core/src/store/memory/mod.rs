@@ -17,12 +17,12 @@ use core::ops::{Bound, ControlFlow};
 
 use crate::id::{ContentHash, Dot};
 use crate::row::stored::{StoredEntries, StoredEntry, write_entries};
-use crate::row::{DeltaBytes, Entry, take_put};
+use crate::row::{Bytes, DeltaBytes, Entry, RowKey, take_put};
 use crate::store::dot_map::DotMap;
 use crate::store::format::{dot_value, write_dot};
+use crate::store::key_index::{KeyIndex, Vacancy};
 use crate::store::layer::{DEAD, Layer, Row};
 use crate::store::log::StoredDelta;
-use crate::store::order::{Order, Position};
 use crate::store::{Changes, Commit, Merged, Store, StoreError, Table, Visit, scan_hashes};
 use records::{Record, Records};
 use transaction::Transaction;
@@ -35,13 +35,13 @@ const SHARED_PUTS: usize = if cfg!(test) { 2 } else { 8 };
 pub struct MemoryStore {
     records: Records,
     /// The numbers of the records, by row key.
-    rows: Order,
+    rows: KeyIndex,
     /// The record that holds the entry of each dot.
     dots: DotMap,
     /// The other tables, and the rows and dots of any other form.
-    plain: [BTreeMap<Vec<u8>, Arc<[u8]>>; Table::ALL.len()],
+    plain: [BTreeMap<Bytes, Arc<[u8]>>; Table::ALL.len()],
     /// The keys of the log whose values are shared with records.
-    shared: BTreeMap<Vec<u8>, u32>,
+    shared: BTreeMap<Bytes, u32>,
 }
 
 impl MemoryStore {
@@ -104,7 +104,9 @@ impl MemoryStore {
         for (key, _) in layer.changes_of(Table::Log) {
             self.share_delta(key, layer, &mut shared);
         }
-        let mut numbers = alloc::vec![DEAD; layer.rows.len()];
+        let (mut numbers, is_sorted) = (alloc::vec![DEAD; layer.rows.len()], self.rows.is_sorted());
+        let waits = |row| is_sorted && !layer.rows[row].has_existed;
+        self.rows.prefetch(layer.rows.keys().map(RowKey::as_bytes));
         // In the order of writing. The records of consecutive dots then lie together, and the hash tree reads them so.
         for (shared, row) in shared.into_iter().zip(0..) {
             let key = layer.rows.key(row).as_bytes();
@@ -121,35 +123,32 @@ impl MemoryStore {
             };
             let added = self.records.add(record);
             // A replacement frees its spare record at once, for the next row.
-            numbers[row as usize] =
-                if layer.rows[row].has_existed { self.index_record(key, added) } else { added };
+            numbers[row as usize] = if waits(row) { added } else { self.index_record(key, added) };
         }
-        // New rows follow in the order of keys, so that each leaf of the index enters the processor's cache once.
-        for row in layer.rows.numbers() {
+        // New rows enter a tree in the order of keys, so that each leaf enters the processor's cache once.
+        for row in layer.rows.numbers().take_while(|_| is_sorted) {
             let number = &mut numbers[row as usize];
-            if *number != DEAD && !layer.rows[row].has_existed {
+            if *number != DEAD && waits(row) {
                 *number = self.index_record(layer.rows.key(row).as_bytes(), *number);
             }
         }
         layer.dots.iter().filter(|(_, row)| *row != DEAD).for_each(|(dot, row)| {
             self.dots.insert(dot, numbers[row as usize]);
             // A row that was replaced may have left this dot behind.
-            if !self.plain[Table::Dots as usize].is_empty() {
-                self.remove_plain(Table::Dots, &dot.to_bytes());
-            }
+            self.remove_plain(Table::Dots, &dot.to_bytes());
         });
     }
 
     /// Makes records for the rows of a layer that hold exactly one put of a delta in the log.
     fn share_delta(&mut self, key: &[u8], layer: &Layer, records: &mut [Option<Record>]) -> Option<()> {
-        let value = Arc::clone(self.plain[Table::Log as usize].get(key)?);
+        let value = Arc::clone(self.get_plain(Table::Log, key)?);
         let DeltaBytes { start, puts, mut rest, .. } =
             DeltaBytes::parse(StoredDelta::decode(&value).ok()?.delta).ok()?;
         if puts < SHARED_PUTS {
             return None;
         }
         let delta = self.records.share(Arc::clone(&value), start, puts);
-        self.shared.insert(key.to_vec(), delta);
+        self.shared.insert(key.into(), delta);
         let mut live = Vec::with_capacity(puts);
         let last = start.first.seq.saturating_add(start.len.saturating_sub(1));
         layer.dots.blocks_within(start.first, last).for_each(|block| live.extend(block));
@@ -175,7 +174,7 @@ impl MemoryStore {
     /// Sets or removes a key.
     fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
         if table == Table::Log
-            && let Some(delta) = self.shared.remove(key)
+            && let Some(delta) = self.shared.remove(&key.into())
         {
             self.records.unshare(delta);
         }
@@ -188,16 +187,24 @@ impl MemoryStore {
         }
     }
 
-    fn put_plain(&mut self, table: Table, key: &[u8], value: &[u8]) {
-        self.plain[table as usize].insert(key.to_vec(), value.into());
+    #[inline]
+    fn get_plain(&self, table: Table, key: &[u8]) -> Option<&Arc<[u8]>> {
+        Some(&self.plain[table as usize]).filter(|plain| !plain.is_empty())?.get(&key.into())
     }
 
-    fn remove_plain(&mut self, table: Table, key: &[u8]) {
-        self.plain[table as usize].remove(key);
+    fn put_plain(&mut self, table: Table, key: &[u8], value: &[u8]) {
+        self.plain[table as usize].insert(key.into(), value.into());
     }
 
     #[inline]
-    fn find_row(&self, key: &[u8]) -> Result<Position, Position> {
+    fn remove_plain(&mut self, table: Table, key: &[u8]) {
+        if !self.plain[table as usize].is_empty() {
+            self.plain[table as usize].remove(&key.into());
+        }
+    }
+
+    #[inline]
+    fn find_row(&self, key: &[u8]) -> Result<u32, Vacancy> {
         self.rows.find(key, &|number| self.key(number))
     }
 
@@ -223,8 +230,8 @@ impl MemoryStore {
     /// Makes a new record the row of a key, and returns its number. A row that exists keeps its number, for its dots.
     fn index_record(&mut self, key: &[u8], added: u32) -> u32 {
         let number = match self.find_row(key) {
-            Ok(position) => {
-                let (number, record) = (self.rows.number(position), self.records.remove(added));
+            Ok(number) => {
+                let record = self.records.remove(added);
                 let before = self.records.replace(number, record);
                 self.detach_dots(number, &before, true);
                 number
@@ -247,8 +254,7 @@ impl MemoryStore {
 
     fn remove_row(&mut self, key: &[u8]) {
         self.remove_plain(Table::Rows, key);
-        if let Ok(position) = self.find_row(key) {
-            let number = self.rows.remove(position);
+        if let Some(number) = self.rows.remove(key, &|number| self.records.key(self.records.get(number))) {
             let before = self.records.remove(number);
             self.detach_dots(number, &before, false);
         }
@@ -262,7 +268,7 @@ impl MemoryStore {
             if self.dots.get(&dot) == Some(number) && !stays() {
                 self.dots.remove(&dot);
                 let value = dot_value(&hash, self.records.key(before));
-                self.plain[Table::Dots as usize].insert(dot.to_bytes().to_vec(), value.into());
+                self.plain[Table::Dots as usize].insert(dot.to_bytes().as_slice().into(), value.into());
             }
         }
     }
@@ -271,12 +277,9 @@ impl MemoryStore {
     fn attach_dots(&mut self, number: u32) {
         let (plain, record) = (&mut self.plain[Table::Dots as usize], self.records.get(number));
         for StoredEntry { dot, hash, .. } in self.records.entries(record) {
-            let name = dot.to_bytes();
-            if plain
-                .get(name.as_slice())
-                .is_some_and(|value| **value == *dot_value(&hash, self.records.key(record)))
-            {
-                plain.remove(name.as_slice());
+            let name = Bytes::from(dot.to_bytes().as_slice());
+            if plain.get(&name).is_some_and(|value| **value == *dot_value(&hash, self.records.key(record))) {
+                plain.remove(&name);
                 self.dots.insert(dot, number);
             }
         }
@@ -286,7 +289,7 @@ impl MemoryStore {
         self.remove_plain(Table::Dots, key);
         if let Some(dot) = Dot::from_bytes(key) {
             let agreeing = value.and_then(<[u8]>::split_first_chunk).and_then(|(hash, row)| {
-                let number = self.rows.number(self.find_row(row).ok()?);
+                let number = self.find_row(row).ok()?;
                 (self.records.find_hash(self.records.get(number), &dot) == Some(ContentHash(*hash)))
                     .then_some(number)
             });
@@ -313,16 +316,15 @@ impl MemoryStore {
     /// Visits the packed and the plain keys of a table in one order: from `key` on, or below it.
     fn scan_table(&self, table: Table, key: &[u8], is_descending: bool, visit: Visit<'_>) -> ControlFlow<()> {
         let bounds = match is_descending {
-            true => (Bound::Unbounded, Bound::Excluded(key)),
-            false => (Bound::Included(key), Bound::Unbounded),
+            true => (Bound::Unbounded, Bound::Excluded(Bytes::from(key))),
+            false => (Bound::Included(Bytes::from(key)), Bound::Unbounded),
         };
-        let mut plain = self.plain[table as usize].range::<[u8], _>(bounds);
+        let mut plain = self.plain[table as usize].range(bounds);
         let mut next_plain = || if is_descending { plain.next_back() } else { plain.next() };
         let (mut waiting, mut value) = (next_plain(), Vec::new());
         let earlier = if is_descending { Ordering::Greater } else { Ordering::Less };
         let mut show = |key: &[u8], number: u32, dot: Option<&Dot>| {
-            while let Some((plain, value)) = waiting.filter(|(plain, _)| plain.as_slice().cmp(key) == earlier)
-            {
+            while let Some((plain, value)) = waiting.filter(|(plain, _)| plain[..].cmp(key) == earlier) {
                 visit(plain, value)?;
                 waiting = next_plain();
             }
@@ -400,7 +402,7 @@ impl Store for MemoryStore {
             _ => None,
         };
         let Some((number, dot)) = packed else {
-            return Ok(self.plain[table as usize].get(key).map(|value| value.to_vec()));
+            return Ok(self.get_plain(table, key).map(|value| value.to_vec()));
         };
         let mut value = Vec::with_capacity(128);
         self.write_value(number, dot.as_ref(), &mut value);
