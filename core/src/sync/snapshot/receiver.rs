@@ -3,7 +3,7 @@
 use crate::boundary::Now;
 use crate::sync::message::Offer;
 
-/// The most offers that are declined in a row.
+/// The most offers that are declined until the next snapshot is committed.
 const DECLINES: u8 = 3;
 
 #[derive(Default)]
@@ -21,8 +21,8 @@ pub(crate) struct SnapshotReceiver {
     refused_at: Option<u64>,
     /// The end of a pause, and the number of committed snapshots at its start.
     pause: (u64, u64),
-    /// Outdated offers that were declined in a row.
-    declined: u8,
+    /// The number of declined offers, and the number of committed snapshots at that time.
+    declined: (u8, u64),
     /// The snapshot that is being merged came from this peer.
     is_merging: bool,
 }
@@ -45,10 +45,14 @@ impl SnapshotReceiver {
         self.peer_seq = peer_seq;
     }
 
-    /// Whether to ask for a new offer. That is bounded, because an offer of a fork looks outdated too.
-    pub(crate) const fn declines(&mut self, is_outdated: bool) -> bool {
-        self.declined = if is_outdated && self.declined < DECLINES { self.declined + 1 } else { 0 };
-        self.declined > 0
+    /// Whether to decline an outdated offer and ask for a new one.
+    ///
+    /// That is bounded, because every offer of a fork looks outdated. Accepting an offer does not lift the bound: a newer offer
+    /// may cancel that download.
+    pub(crate) const fn declines(&mut self, committed: u64) -> bool {
+        let count = if self.declined.1 == committed { self.declined.0 } else { 0 };
+        self.declined = (count.saturating_add(1), committed);
+        count < DECLINES
     }
 
     pub(crate) const fn refuse(&mut self) {

@@ -70,7 +70,7 @@ impl Session {
         let names = self.names.current(cx.space, key);
         let is_outdated =
             !self.peer.forks.need_snapshot() && is_outdated(&offer, names, &cx.space.durable.heads);
-        if self.receiver.declines(is_outdated) {
+        if is_outdated && self.receiver.declines(cx.space.stats.bulk_committed) {
             return self.send_hello(cx);
         }
         match Comparison::begin(cx.space, key, names, &offer)? {
