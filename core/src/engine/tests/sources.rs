@@ -203,15 +203,15 @@ fn an_offer_that_another_snapshot_has_overtaken_is_declined() {
     assert_eq!(group.rows(), (ROWS.into(), 0));
 }
 
-/// After a fork every offer looked outdated. Each refusal drew two new offers, and each acceptance allowed three more refusals.
-/// The newer offers cancelled the accepted ones, so two devices sent each other ever more hellos and never finished.
+/// After a fork, offers looked outdated. Each declined offer caused two new ones, and each accepted offer reset the limit.
+/// New offers cancelled the accepted ones, so two devices never finished their sync.
 #[test]
-fn only_a_merged_snapshot_allows_more_refusals() {
+fn only_a_merged_snapshot_resets_the_limit_of_declined_offers() {
     let mut group = Group::new(0);
     group.connect(DEVICE, &[1, 2]);
     group.carry_but(|from, message| from == 2 && matches!(message, Message::Offer(_)));
     let (_, _, offer) = group.wire.pop_front().unwrap();
-    let refusals = |group: &mut Group| {
+    let declined = |group: &mut Group| {
         for _ in 0..12 {
             let frame = offer.clone();
             group.engines[DEVICE].handle(NOW, Input::Received { session: session(2), frame });
@@ -220,13 +220,13 @@ fn only_a_merged_snapshot_allows_more_refusals() {
         let sent = group.wire.iter().filter(|it| (it.0, it.1) == (DEVICE, 2));
         sent.filter(|it| matches!(frame::open(&it.2), Ok(Message::Hello(_)))).count()
     };
-    assert_eq!(refusals(&mut group), 3);
+    assert_eq!(declined(&mut group), 3);
 
     group.carry();
     group.fill(1);
     group.wait_for(1, false);
     group.carry();
-    assert_eq!(refusals(&mut group), 3);
+    assert_eq!(declined(&mut group), 3);
 }
 
 /// The device links the hubs 1 and 2, and wrongly believes that they are connected. It has a change of hub 1.

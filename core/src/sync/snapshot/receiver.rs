@@ -47,8 +47,8 @@ impl SnapshotReceiver {
 
     /// Whether to decline an outdated offer and ask for a new one.
     ///
-    /// That is bounded, because every offer of a fork looks outdated. Accepting an offer does not lift the bound: a newer offer
-    /// may cancel that download.
+    /// There is a limit, because offers can also look outdated after a fork. Accepting an offer does not reset the limit:
+    /// a newer offer may cancel that download.
     pub(crate) const fn declines(&mut self, committed: u64) -> bool {
         let count = if self.declined.1 == committed { self.declined.0 } else { 0 };
         self.declined = (count.saturating_add(1), committed);
