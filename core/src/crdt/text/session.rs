@@ -43,8 +43,10 @@ pub(super) struct Session {
 
 impl Session {
     /// Continues the session, or begins one. Returns whether it began one.
+    ///
+    /// Each session leaves a new salt for the next. Its dot alone is not unique, because a failed transaction does not use it up.
     #[inline]
-    pub(super) fn keep<W: WriteRows>(session: &mut Option<Self>, rows: &mut W, salt: u64) -> bool {
+    pub(super) fn keep<W: WriteRows>(session: &mut Option<Self>, rows: &mut W, salt: &mut u64) -> bool {
         let (replica, now) = (rows.author(), rows.wall_ms());
         if let Some(session) = session
             && session.replica == replica
@@ -58,7 +60,8 @@ impl Session {
         let parts: [&[u8]; 3] = [&rows.fresh().to_bytes(), &rows.time().0.to_le_bytes(), &salt.to_le_bytes()];
         let parts =
             if TextRule::SessionsAreFresh.is_kept() { &parts[..] } else { &[&replica.as_bytes()[..]] };
-        let id = (now / PAUSE_MS) << 44 | u64::from_le_bytes(cut(&hash(domain::TEXT_SESSION, parts))) >> 20;
+        *salt = u64::from_le_bytes(cut(&hash(domain::TEXT_SESSION, parts)));
+        let id = (now / PAUSE_MS) << 44 | *salt >> 20;
         let owner = u32::from_le_bytes(cut(&hash(domain::LIST_RUN, &[replica.as_bytes()])));
         *session = Some(Self { replica, owner, id, letters: 0, rows: 0, last_ms: now });
         true

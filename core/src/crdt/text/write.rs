@@ -64,7 +64,7 @@ impl LoadedText {
         rows: &mut W,
         edit: impl FnOnce(&mut Self, &mut W) -> Result<T, W::Error>,
     ) -> Result<T, W::Error> {
-        let is_new = Session::keep(&mut self.session, rows, self.salt);
+        let is_new = Session::keep(&mut self.session, rows, &mut self.salt);
         if is_new || self.note.time != rows.time() || self.note.writer.open.len() >= NOTE_BYTES {
             self.close_note();
             self.note.time = rows.time();

@@ -46,3 +46,26 @@ properties! {
         all_follow
     }
 }
+
+/// A session took its id from a dot of a failed transaction, so that dot stayed unused. A later session began at the same dot and got
+/// the same id. It then wrote over a saved note of the first one.
+#[test]
+fn a_session_that_began_in_a_failed_transaction_is_not_repeated() {
+    let mut pair = apart(1 << 20);
+    let mut text = LoadedText::new(TextView::at("body").unwrap(), 1);
+    let mut key = |letter: &str, skipped_dots: u8, succeeds: bool| {
+        let _ = pair.engines[0].write(NOW, |tx| {
+            (0..skipped_dots).for_each(|_| _ = tx.fresh());
+            assert!(follows(&mut text, tx), "before {letter}");
+            text.replace(tx, Unit::Chars, 0..0, letter)?;
+            if succeeds { Ok(()) } else { Err(WriteError::TooLarge) }
+        });
+    };
+    key("-", 1, false);
+    key("a", 0, true);
+    // Its failure ends the session.
+    key("-", 0, false);
+    key("-", 0, false);
+    key("b", 0, true);
+    assert_eq!(text.view().load(&pair.engines[0].reader()).unwrap().to_string(), "ba");
+}
