@@ -41,6 +41,7 @@ const MAY_USE: &[(&str, &[&str], &[&str])] = &[
     ),
     ("rejoin-desktop", &["rejoin"], &[]),
     ("rejoin-fuzz", &["rejoin"], &[]),
+    ("rejoin-mixed", &[], &["rejoin-core", "rejoin-testkit"]),
     ("rejoin-released", &["rejoin", "rejoin-core", "rejoin-net", "rejoin-sim"], &[]),
 ];
 

@@ -52,7 +52,7 @@ pub(crate) const ALL: &[Step] = {
     use Lane::{Background, First, Package, Packing, Rust};
     &[
         Step { name: "test",      lane: First,      work: test,                   about: "the README's test command" },
-        Step { name: "workspace", lane: Rust,       work: workspace::other_tests, about: "the desktop example's tests and the released library tests" },
+        Step { name: "workspace", lane: Rust,       work: workspace::other_tests, about: "the tests of the desktop example and of the last release" },
         Step { name: "examples",  lane: Rust,       work: workspace::examples,    about: "today's examples and the released ones" },
         Step { name: "observe",   lane: Rust,       work: observe::run,           about: "metrics and alerts, checked by promtool" },
         Step { name: "gateway",   lane: Rust,       work: gateway::run,           about: "the HTTP gateway against its OpenAPI document, by schemathesis" },

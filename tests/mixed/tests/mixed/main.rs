@@ -1,0 +1,32 @@
+//! Release 0.1.0 and today's engine in one network. They must accept each other's frames and show the same data, and
+//! today's engine must continue from any store that the release leaves behind.
+//!
+//! `REJOIN_SEED` is the first seed, and `REJOIN_SCHEDULES` the number of schedules.
+
+mod device;
+mod network;
+mod released;
+mod today;
+
+use std::panic::catch_unwind;
+
+use rejoin_testkit::setting;
+
+use network::{Counts, Network};
+
+/// Enough for each counted case to occur several times.
+const SCHEDULES: u64 = 40;
+
+#[test]
+fn both_versions_converge() {
+    let (first, schedules) = (setting("REJOIN_SEED", 1_u64), setting("REJOIN_SCHEDULES", SCHEDULES));
+    let mut total = Counts::new();
+    for seed in first..first + schedules {
+        let counts = catch_unwind(|| Network::run(seed));
+        let counts =
+            counts.unwrap_or_else(|_| panic!("repeat it with REJOIN_SEED={seed} REJOIN_SCHEDULES=1"));
+        counts.into_iter().for_each(|(case, count)| *total.entry(case).or_default() += count);
+    }
+    println!("{schedules} schedules: {total:?}");
+    assert!(schedules < SCHEDULES || total.values().all(|count| *count > 0), "some cases never occurred");
+}
