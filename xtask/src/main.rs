@@ -58,8 +58,8 @@ Pack
     dist                the crates, the npm packages and an archive of the command, into target/dist
 
 Run for long
-    soak [--hours N]    every case that the tests only sample. With --hours, then new schedules, power cuts, flipped
-                        bits and fuzzing for N hours, summed in soak-report.md
+    soak [--hours N]    every case that the tests only sample. With --hours, then new schedules, seeds, power cuts,
+                        flipped bits and fuzzing for N hours, summed in soak-report.md
     stall MINUTES [NAME]
                         find races: repeat the tests of real nodes while their threads sleep at random; needs Linux
     sim -- ARGS         the optimised simulator, for example: sim -- run --schedules 1000

@@ -12,20 +12,32 @@ pub(crate) enum Row {
     Schedules,
     Events,
     SimulatedHours,
+    Mixed,
+    Seeds,
     Images,
     Flips,
     Executions,
 }
 
 impl Row {
-    const ALL: [Self; 6] =
-        [Self::Schedules, Self::Events, Self::SimulatedHours, Self::Images, Self::Flips, Self::Executions];
+    const ALL: [Self; 8] = [
+        Self::Schedules,
+        Self::Events,
+        Self::SimulatedHours,
+        Self::Mixed,
+        Self::Seeds,
+        Self::Images,
+        Self::Flips,
+        Self::Executions,
+    ];
 
     const fn name(self) -> &'static str {
         match self {
             Self::Schedules => "simulated schedules",
             Self::Events => "simulated events",
             Self::SimulatedHours => "simulated hours",
+            Self::Mixed => "schedules with the last release",
+            Self::Seeds => "seeds for the property tests",
             Self::Images => "disk images after a power cut",
             Self::Flips => "stores with a flipped bit",
             Self::Executions => "new fuzz inputs",
@@ -34,7 +46,7 @@ impl Row {
 
     /// Whether the cases are statistically independent. Fuzz inputs and the events of one schedule are not.
     const fn is_independent(self) -> bool {
-        matches!(self, Self::Schedules | Self::Images | Self::Flips)
+        matches!(self, Self::Schedules | Self::Mixed | Self::Images | Self::Flips)
     }
 }
 

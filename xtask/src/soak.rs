@@ -1,6 +1,7 @@
 //! The soak test: runs the sampled tests in full, then random cases for a given time.
 //!
-//! Each turn takes a few minutes and uses new seeds. It runs simulated schedules, power cuts, bit flips and one fuzz target.
+//! Each turn takes a few minutes and uses new seeds. It runs simulated schedules, networks with the last release, property tests,
+//! power cuts, bit flips and one fuzz target.
 //! The run continues after a finding. The totals go to a report in the checkout; copy its table to docs/testing.md.
 
 use std::fs;
@@ -8,8 +9,8 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::command::Line;
-use crate::fuzz;
 use crate::scoreboard::{Board, Row};
+use crate::{fuzz, workspace};
 
 /// The simulator, fully optimised for long runs.
 pub(crate) const SIMULATOR: &str = "cargo run --profile soak -p rejoin-sim --features planted --";
@@ -19,6 +20,7 @@ const CRASH: &str = "crash::a_power_cut_anywhere_loses_nothing_that_was_reported
 const FLIP: &str = "damage::a_flipped_bit_is_never_read";
 /// Amounts for one turn.
 const SCHEDULES: u64 = 5_000;
+const MIXED_SCHEDULES: u64 = 100;
 const IMAGES: u64 = 10_000;
 const FLIPS: u64 = 2_000;
 const FUZZ_SECONDS: u32 = 30;
@@ -51,14 +53,16 @@ fn turns(top: &Path, targets: &[String], time: Duration) -> Result<(), String> {
     let mut board = Board::new(commit(top)?, word(top, "date -u +%Y-%m-%d")?);
     for turn in 0_usize.. {
         let target = &targets[turn % targets.len()];
-        for step in 0..4 {
+        for step in 0..6 {
             if begin.elapsed() >= time {
                 break;
             }
             match step {
                 0 => simulate(top, &mut board)?,
-                1 => images(top, &mut board)?,
-                2 => flips(top, &mut board)?,
+                1 => mixed(top, &mut board)?,
+                2 => properties(top, &mut board)?,
+                3 => images(top, &mut board)?,
+                4 => flips(top, &mut board)?,
                 _ => fuzzed(top, &mut board, target)?,
             }
         }
@@ -119,6 +123,33 @@ fn simulate(top: &Path, board: &mut Board) -> Result<(), String> {
     }
     if !went_well && violations.is_empty() {
         board.found(Row::Schedules, &format!("`{line}` failed"));
+    }
+    Ok(())
+}
+
+fn mixed(top: &Path, board: &mut Board) -> Result<(), String> {
+    let tests = workspace::NATIVE.replace("--no-run", "--quiet --test mixed");
+    seeded(
+        top,
+        board,
+        Row::Mixed,
+        MIXED_SCHEDULES,
+        &format!("REJOIN_SCHEDULES={MIXED_SCHEDULES} cargo {tests}"),
+    )
+}
+
+/// CI gives the property tests the same seed each time. Most of them are unit tests.
+fn properties(top: &Path, board: &mut Board) -> Result<(), String> {
+    seeded(top, board, Row::Seeds, 1, "cargo test --quiet --lib")
+}
+
+/// Runs tests with a new seed. They count as `cases` if they pass.
+fn seeded(top: &Path, board: &mut Board, row: Row, cases: u64, command: &str) -> Result<(), String> {
+    let line = Line::parse(&format!("REJOIN_SEED={} {command}", fresh()));
+    println!("==> {line}");
+    match line.start(top)?.success() {
+        true => board.add(row, cases),
+        false => board.found(row, &format!("`{line}` failed")),
     }
     Ok(())
 }

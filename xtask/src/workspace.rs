@@ -11,7 +11,7 @@ use crate::folders;
 
 /// Builds the tests of all native packages. The packages in `wasm/` are tested through npm; natively, their
 /// dependencies would make cargo build a hundred crates again.
-const NATIVE: &str = "test --no-run --workspace --exclude rejoin-wasm --exclude rejoin-js --exclude rejoin-document \
+pub(crate) const NATIVE: &str = "test --no-run --workspace --exclude rejoin-wasm --exclude rejoin-js --exclude rejoin-document \
      --exclude rejoin-network --exclude rejoin-same";
 
 /// One compiled target, as cargo reports it.
