@@ -44,7 +44,7 @@ pub(super) struct Session {
 impl Session {
     /// Continues the session, or begins one. Returns whether it began one.
     ///
-    /// Each session leaves a new salt for the next. Its dot alone is not unique, because a failed transaction does not use it up.
+    /// A new session also changes the salt. After a failed transaction, a later session may begin at the same dot, and it needs another id.
     #[inline]
     pub(super) fn keep<W: WriteRows>(session: &mut Option<Self>, rows: &mut W, salt: &mut u64) -> bool {
         let (replica, now) = (rows.author(), rows.wall_ms());

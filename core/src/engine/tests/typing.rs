@@ -47,8 +47,8 @@ properties! {
     }
 }
 
-/// A session took its id from a dot of a failed transaction, so that dot stayed unused. A later session began at the same dot and got
-/// the same id. It then wrote over a saved note of the first one.
+/// A session took its id from a dot. Its transaction failed, so the dot stayed unused. A later session began at the same dot and got
+/// the same id. It then overwrote letters that the first session had saved.
 #[test]
 fn a_session_that_began_in_a_failed_transaction_is_not_repeated() {
     let mut pair = apart(1 << 20);
@@ -63,7 +63,7 @@ fn a_session_that_began_in_a_failed_transaction_is_not_repeated() {
     };
     key("-", 1, false);
     key("a", 0, true);
-    // Its failure ends the session.
+    // The next failure ends the first session. The second session then begins at the unused dot.
     key("-", 0, false);
     key("-", 0, false);
     key("b", 0, true);

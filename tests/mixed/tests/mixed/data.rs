@@ -19,7 +19,7 @@ type Rows<'a> = Transaction<'a, MemoryStore>;
 /// The path of the map, which some devices index.
 pub(super) const MAP: &str = "map";
 
-/// Each type has one object. Its path is its kind, so that no two share one.
+/// Each data type has one object. Its path is the name of its view.
 macro_rules! view {
     ($view:ident) => {
         $view::at(stringify!($view)).expect("a path")

@@ -9,13 +9,13 @@ pub(crate) struct Disk {
     pub(crate) space: [u8; 32],
     /// The membership records of a closed space.
     pub(crate) members: Option<Vec<u8>>,
-    /// The number of a table, a key and a value.
+    /// Each stored entry: the number of its table, its key and its value.
     pub(crate) tables: Vec<(usize, Vec<u8>, Vec<u8>)>,
     /// The cursor at which the device began to keep a feed.
     pub(crate) feed: Option<String>,
 }
 
-/// The configuration of one engine. Small limits make a few rows take the paths of large spaces.
+/// The configuration of one engine. With small limits, a few rows run the same code as a large space.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Settings {
     /// The seed of the device key, and the id of the stream to this device.

@@ -58,7 +58,7 @@ pub(crate) struct Host {
     members: Option<Members>,
     /// The handshake and the role of each stream in a closed space.
     gates: BTreeMap<u8, (Gate, Role)>,
-    /// Peers that have passed a handshake. The next one is shorter.
+    /// Peers that have passed a handshake. Their next handshake is shorter.
     known: BTreeSet<u8>,
     effects: Vec<Effect>,
 }

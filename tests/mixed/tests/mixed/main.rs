@@ -14,7 +14,7 @@ use rejoin_testkit::setting;
 
 use network::{Counts, Network};
 
-/// Enough for each counted case to occur several times.
+/// In this many schedules, each counted case occurs several times.
 const SCHEDULES: u64 = 40;
 
 #[test]
