@@ -127,7 +127,7 @@ impl<S: Store> Engine<S> {
 
     /// Judges a message, or adds it to the backlog. `holder` is the session of its publisher, if the host knows that.
     pub(super) fn gossiped(&mut self, id: GossipId, frame: &[u8], holder: Option<SessionId>) {
-        let message = Some(frame).filter(|frame| frame.len() <= GOSSIP_BYTES).map(codec::decode);
+        let message = Some(frame).filter(|frame| frame.len() <= GOSSIP_BYTES).map(Gossip::decode);
         let verdict = match message {
             None | Some(Err(_)) => Verdict::Reject,
             Some(Ok(Gossip::Announce(announcement))) => {
@@ -137,9 +137,9 @@ impl<S: Store> Engine<S> {
             }
             Some(Ok(Gossip::Presence(beat))) => self.heard_presence(Topic::Presence, beat),
             Some(Ok(Gossip::Sightings(beat))) => self.heard_presence(Topic::Sightings, beat),
-            Some(Ok(Gossip::Delta(delta))) => match self.unpack_gossiped(&delta) {
+            Some(Ok(Gossip::Delta(delta))) => match self.unpack_gossiped(delta) {
                 Some(received) => {
-                    self.early.backlog.push(Unjudged { id, holder, received });
+                    self.early.backlog.push(Unjudged { id, holder, received: Box::new(received) });
                     if self.early.backlog.len() >= BACKLOG {
                         self.judge_backlog();
                     }
@@ -152,8 +152,9 @@ impl<S: Store> Engine<S> {
     }
 
     /// Decodes a delta, and makes the checks that need no signature.
-    fn unpack_gossiped(&self, gossiped: &Gossiped) -> Option<Received> {
-        unpack_alone(&self.space.id, gossiped).filter(
+    fn unpack_gossiped(&self, gossiped: Gossiped) -> Option<Received> {
+        let before = self.early.backlog.last().map(|before| &*before.received);
+        unpack_alone(&self.space.id, gossiped, before).filter(
             |Received { delta, previous, device, nonce, .. }| {
                 let starts = delta.first_seq > 1 || *previous == chain_start(&self.space.id, &delta.replica);
                 starts && self.space.permissions.is_granted(device, nonce)
@@ -184,7 +185,7 @@ impl<S: Store> Engine<S> {
                 self.verify(chain[..length - 1].iter_mut().collect());
             }
             for Unjudged { id, holder, received } in chain {
-                let verdict = self.apply_gossiped(received, holder).unwrap_or_else(|error| {
+                let verdict = self.apply_gossiped(*received, holder).unwrap_or_else(|error| {
                     self.fail(error);
                     Verdict::Ignore
                 });
@@ -196,7 +197,7 @@ impl<S: Store> Engine<S> {
     /// Verifies signatures in one batch, and marks the valid ones.
     fn verify(&self, messages: Vec<&mut Unjudged>) {
         let signed = |message: &&mut Unjudged| {
-            let Received { delta, chain, signature, device, .. } = &message.received;
+            let Received { delta, chain, signature, device, .. } = &*message.received;
             let hash = signed_head(&self.space.id, &delta.replica, delta.last_seq(), chain);
             SignedHash { key: *device, hash, signature: signature.expect("a gossiped delta has a signature") }
         };
@@ -213,12 +214,13 @@ impl<S: Store> Engine<S> {
             return false;
         };
         let (author, last) = (newest.received.device, newest.received.delta.last());
-        let (mut queue, mut messages) = (VecDeque::new(), Vec::new());
+        let (mut queue, mut messages) =
+            (VecDeque::with_capacity(chain.len()), Vec::with_capacity(chain.len()));
         for Unjudged { id, mut received, .. } in chain.drain(..) {
             messages.push((id, received.delta.last(), received.signature));
             // An unverified signature must not reach the log. Peers would reject this device for sending a wrong one.
             received.signature = received.signature.filter(|_| received.vouched);
-            queue.push_back(received);
+            queue.push_back(*received);
         }
         let count = match self.space.apply_received(self.now, &mut queue, false, Some(author)) {
             Ok(Applied::Done(count)) => count,
@@ -226,7 +228,7 @@ impl<S: Store> Engine<S> {
                 let restore = |(received, (id, _, signature))| Unjudged {
                     id,
                     holder: None,
-                    received: Received { signature, ..received },
+                    received: Box::new(Received { signature, ..received }),
                 };
                 chain.extend(queue.into_iter().zip(messages).map(restore));
                 return false;

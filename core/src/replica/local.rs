@@ -11,7 +11,7 @@ use alloc::vec::Vec;
 
 use crate::boundary::Now;
 use crate::clock::digest_of;
-use crate::codec::{self, BoundedVec};
+use crate::codec::BoundedVec;
 use crate::id::{Chain, Dot, ReplicaId, Signature};
 use crate::identity::signed_head;
 use crate::limits::{DELTA_BYTES, DELTA_DOTS, DELTA_KILL_RUNS, DELTA_PUTS, KILLED_BYTES, REMOVED_ROWS};
@@ -205,10 +205,11 @@ impl<S: Store> Space<S> {
     fn make_room(&mut self, first: Dot, size: Size) -> Result<(), WriteError> {
         // Consecutive dots are killed by one short run, so the exact size can be far below the bound.
         let exact = || {
-            let runs = DotRuns::of(self.killed_dots());
+            let (runs, mut bytes) = (DotRuns::of(self.killed_dots()), Vec::new());
+            runs.write(&mut bytes);
             Size {
                 kills: runs.run_count(),
-                bytes: size.bytes - size.kills * KILL_BYTES + codec::encode(&runs).len(),
+                bytes: size.bytes - size.kills * KILL_BYTES + bytes.len(),
                 ..size
             }
         };
@@ -398,7 +399,7 @@ impl<S: Store> Space<S> {
                 self.log.replaced.insert(dot, pending.kills[kill as usize]);
             }
         }
-        let bytes = codec::append(&DotRuns::of(pending.kills), bytes);
+        DotRuns::of(pending.kills).write(&mut bytes);
         assert!(bytes.len() <= DELTA_BYTES, "a pending delta is kept within its limits");
         Some(bytes)
     }

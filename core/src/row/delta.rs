@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::clock::Timestamp;
-use crate::codec::{self, BoundedVec, fingerprint, number};
+use crate::codec::{BoundedVec, fingerprint, number};
 use crate::error::CodecError;
 use crate::gather::{gather, push_with};
 use crate::id::{Chain, Dot, ReplicaId, SpaceId, VectorDigest, domain, hash};
@@ -60,6 +60,30 @@ impl Deps {
         match self {
             Self::Dots(dots) => dots,
             Self::Digest(_) => &[],
+        }
+    }
+
+    fn write(&self, bytes: &mut Vec<u8>) {
+        bytes.push(matches!(self, Self::Digest(_)).into());
+        match self {
+            Self::Dots(dots) => number::push(bytes, dots.len() as u64),
+            Self::Digest(digest) => bytes.extend_from_slice(&digest.0),
+        }
+        self.dots().iter().for_each(|dot| write_dot(dot, bytes));
+    }
+
+    fn take(rest: &mut &[u8]) -> Result<Self, CodecError> {
+        match number::take(rest)? {
+            0 => {
+                let count = number::take_length(rest)?.min(DEPS + 1);
+                let mut dots = Vec::with_capacity(count);
+                for _ in 0..count {
+                    dots.push(take_dot(rest)?);
+                }
+                BoundedVec::new(dots).map(Self::Dots).ok_or(CodecError::Malformed)
+            }
+            1 => Ok(Self::Digest(VectorDigest(take_array(rest)?))),
+            _ => Err(CodecError::Malformed),
         }
     }
 }
@@ -131,7 +155,7 @@ impl Delta {
                 .and_then(|()| put.payload.assign(&[payload]))
                 .ok_or(CodecError::Malformed)?;
         }
-        Self::new(start.first, start.len, start.timestamp, deps, puts, codec::decode(rest)?)
+        Self::new(start.first, start.len, start.timestamp, deps, puts, DotRuns::read(rest)?)
     }
 
     /// Its canonical bytes.
@@ -144,7 +168,8 @@ impl Delta {
         let room = self.puts.iter().map(|put| put.key.as_bytes().len() + put.payload.len()).sum();
         let mut bytes = start.begin(&self.deps, self.puts.len(), room);
         self.puts.iter().for_each(|put| write_put(put.offset, &put.key, &put.payload, &mut bytes));
-        codec::append(&self.kills, bytes)
+        self.kills.write(&mut bytes);
+        bytes
     }
 
     /// Its last dot, which identifies it.
@@ -245,7 +270,7 @@ pub(crate) struct DeltaStart {
 
 impl DeltaStart {
     pub(crate) fn take(rest: &mut &[u8]) -> Result<Self, CodecError> {
-        let first = Dot::new(ReplicaId::from_bytes(take_array(rest)?), number::take(rest)?);
+        let first = take_dot(rest)?;
         let (len, timestamp) = (number::take(rest)?, Timestamp(u64::from_le_bytes(take_array(rest)?)));
         Ok(Self { first, len, timestamp })
     }
@@ -258,11 +283,10 @@ impl DeltaStart {
     /// Writes a delta up to its first put. The keys and payloads of the puts have `room` bytes.
     pub(crate) fn begin(&self, deps: &Deps, puts: usize, room: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(128 + 6 * puts + room);
-        bytes.extend_from_slice(self.first.replica.as_bytes());
-        number::push(&mut bytes, self.first.seq);
+        write_dot(&self.first, &mut bytes);
         number::push(&mut bytes, self.len);
         bytes.extend_from_slice(&self.timestamp.0.to_le_bytes());
-        bytes = codec::append(deps, bytes);
+        deps.write(&mut bytes);
         number::push(&mut bytes, puts as u64);
         bytes
     }
@@ -280,10 +304,20 @@ pub(crate) struct DeltaBytes<'a> {
 
 impl<'a> DeltaBytes<'a> {
     pub(crate) fn parse(mut rest: &'a [u8]) -> Result<Self, CodecError> {
-        let (start, deps) = (DeltaStart::take(&mut rest)?, codec::take(&mut rest)?);
+        let (start, deps) = (DeltaStart::take(&mut rest)?, Deps::take(&mut rest)?);
         let puts = number::take_length(&mut rest)?;
         if puts <= DELTA_PUTS { Ok(Self { start, deps, puts, rest }) } else { Err(CodecError::Malformed) }
     }
+}
+
+fn write_dot(dot: &Dot, bytes: &mut Vec<u8>) {
+    bytes.extend_from_slice(dot.replica.as_bytes());
+    number::push(bytes, dot.seq);
+}
+
+#[inline]
+fn take_dot(rest: &mut &[u8]) -> Result<Dot, CodecError> {
+    Ok(Dot::new(ReplicaId::from_bytes(take_array(rest)?), number::take(rest)?))
 }
 
 #[inline]
@@ -313,6 +347,7 @@ pub(crate) fn chain_start(space: &SpaceId, replica: &ReplicaId) -> Chain {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::codec;
     use crate::row::{Kind, Object, Runs};
 
     fn dot(replica: u128, seq: u64) -> Dot {
@@ -388,6 +423,19 @@ mod tests {
                 assert_ne!(other.chain(&space, &start, &flipped), head);
             }
         }
+    }
+
+    #[test]
+    fn dependencies_have_postcards_form_and_bound() {
+        let widest = Deps::Dots(BoundedVec::new([dot(2, 300); DEPS].into()).unwrap());
+        for deps in [widest, Deps::Digest(VectorDigest([9; 16]))] {
+            let mut bytes = Vec::new();
+            deps.write(&mut bytes);
+            assert_eq!(bytes, codec::encode(&deps));
+            assert_eq!(Deps::take(&mut &bytes[..]), Ok(deps));
+        }
+        let wider = codec::encode(&(0_u8, &[dot(2, 300); DEPS + 1][..]));
+        assert_eq!(Deps::take(&mut &wider[..]), Err(CodecError::Malformed));
     }
 
     #[test]

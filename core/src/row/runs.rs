@@ -14,10 +14,11 @@ use core::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::codec::BoundedVec;
-use crate::gather::gather;
+use crate::codec::{BoundedVec, number};
+use crate::error::CodecError;
 use crate::id::{Dot, ReplicaId};
 use crate::limits::CHUNK_RUNS;
+use crate::row::stored::take_array;
 
 /// A set of seqs of one replica, as sorted runs `(first, last)` that neither touch nor overlap.
 #[derive(Clone, PartialEq, Eq, Default, Hash)]
@@ -88,6 +89,29 @@ impl Runs {
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
+
+    /// The two fields of each run: see the module page.
+    fn pairs(&self) -> impl Iterator<Item = (u64, u64)> {
+        let mut next = 0;
+        self.0.iter().map(move |(first, last)| {
+            (first - core::mem::replace(&mut next, last.saturating_add(1)), last - first)
+        })
+    }
+
+    fn from_pairs(mut runs: Vec<(u64, u64)>) -> Result<Self, &'static str> {
+        let mut next = 0_u64;
+        for run in &mut runs {
+            let (gap, extra) = *run;
+            if next > 0 && gap == 0 {
+                return Err("runs that touch");
+            }
+            let first = next.checked_add(gap);
+            let last = first.and_then(|first| first.checked_add(extra)).filter(|last| *last < u64::MAX);
+            *run = first.zip(last).ok_or("a run past the last seq")?;
+            next = run.1 + 1;
+        }
+        Ok(Self(runs))
+    }
 }
 
 impl FromIterator<u64> for Runs {
@@ -106,86 +130,125 @@ impl fmt::Debug for Runs {
 
 impl Serialize for Runs {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut next = 0;
-        let pairs = self.0.iter().map(|(first, last)| {
-            let pair = (first - next, last - first);
-            next = last.saturating_add(1);
-            pair
-        });
-        serializer.collect_seq(pairs)
+        serializer.collect_seq(self.pairs())
     }
 }
 
 impl<'de> Deserialize<'de> for Runs {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let mut runs = BoundedVec::<(u64, u64), CHUNK_RUNS>::deserialize(deserializer)?.into_vec();
-        let mut next = 0_u64;
-        for (index, run) in runs.iter_mut().enumerate() {
-            let (gap, extra) = *run;
-            if index > 0 && gap == 0 {
-                return Err(de::Error::custom("runs that touch"));
-            }
-            let first = next.checked_add(gap);
-            let last = first.and_then(|first| first.checked_add(extra));
-            let (Some(first), Some(last)) = (first, last.filter(|last| *last < u64::MAX)) else {
-                return Err(de::Error::custom("a run past the last seq"));
-            };
-            *run = (first, last);
-            next = last + 1;
-        }
-        Ok(Self(runs))
+        let pairs = BoundedVec::<_, CHUNK_RUNS>::deserialize(deserializer)?;
+        Self::from_pairs(pairs.into_vec()).map_err(de::Error::custom)
     }
 }
 
 /// A set of dots, by replica. No replica is listed without a dot.
-#[derive(Clone, Debug, PartialEq, Eq, Default, Hash, Serialize)]
-#[serde(transparent)]
-pub struct DotRuns(BTreeMap<ReplicaId, Runs>);
+#[derive(Clone, PartialEq, Eq, Default, Hash)]
+pub struct DotRuns {
+    /// The lowest replica. Most deltas kill dots of only one, and a map would take 456 bytes for it.
+    first: Option<(ReplicaId, Runs)>,
+    others: BTreeMap<ReplicaId, Runs>,
+}
 
 impl DotRuns {
     /// The set of these dots, which may be in any order.
     pub(crate) fn of(mut dots: Vec<Dot>) -> Self {
+        // Each insert then appends.
         dots.sort_unstable();
-        let of_one = dots.chunk_by(|a, b| a.replica == b.replica);
-        // The seqs are sorted, so each insert appends.
-        Self(gather(of_one.map(|dots| (dots[0].replica, dots.iter().map(|dot| dot.seq).collect()))))
+        dots.into_iter().collect()
     }
 
     /// Adds a dot.
     pub fn insert(&mut self, dot: Dot) {
-        self.0.entry(dot.replica).or_default().insert(dot.seq);
+        self.runs_mut(dot.replica).insert(dot.seq);
     }
 
     /// Adds all of `runs` of `replica`.
     pub fn insert_runs(&mut self, replica: ReplicaId, runs: &Runs) {
         for (first, last) in runs.iter() {
-            self.0.entry(replica).or_default().insert_range(first, last);
+            self.runs_mut(replica).insert_range(first, last);
         }
+    }
+
+    /// The caller must leave at least one seq in the result.
+    fn runs_mut(&mut self, replica: ReplicaId) -> &mut Runs {
+        if let Some((former, runs)) = self.first.take_if(|(first, _)| replica < *first) {
+            self.others.insert(former, runs);
+        }
+        let (first, runs) = self.first.get_or_insert_with(|| (replica, Runs::default()));
+        if *first == replica { runs } else { self.others.entry(replica).or_default() }
+    }
+
+    /// Appends postcard's form, faster than serde does.
+    pub(crate) fn write(&self, bytes: &mut Vec<u8>) {
+        number::push(bytes, self.iter().count() as u64);
+        for (replica, runs) in self.iter() {
+            bytes.extend_from_slice(replica.as_bytes());
+            number::push(bytes, runs.len() as u64);
+            for (gap, extra) in runs.pairs() {
+                number::push(bytes, gap);
+                number::push(bytes, extra);
+            }
+        }
+    }
+
+    /// Accepts only the bytes that [`Self::write`] makes.
+    pub(crate) fn read(mut bytes: &[u8]) -> Result<Self, CodecError> {
+        let (mut set, mut previous, rest) = (Self::default(), None, &mut bytes);
+        for _ in 0..number::take(rest)? {
+            let (replica, count) = (ReplicaId::from_bytes(take_array(rest)?), number::take_length(rest)?);
+            if !(1..=CHUNK_RUNS.min(rest.len())).contains(&count) {
+                return Err(CodecError::Malformed);
+            }
+            if previous.replace(replica) >= Some(replica) {
+                return Err(CodecError::NotCanonical);
+            }
+            let mut pairs = Vec::with_capacity(count);
+            for _ in 0..count {
+                pairs.push((number::take(rest)?, number::take(rest)?));
+            }
+            *set.runs_mut(replica) = Runs::from_pairs(pairs).map_err(|_| CodecError::Malformed)?;
+        }
+        if rest.is_empty() { Ok(set) } else { Err(CodecError::NotCanonical) }
     }
 
     /// Whether it holds the dot.
     pub fn contains(&self, dot: &Dot) -> bool {
-        self.0.get(&dot.replica).is_some_and(|runs| runs.contains(dot.seq))
+        self.runs(&dot.replica).is_some_and(|runs| runs.contains(dot.seq))
     }
 
     /// The seqs of one replica, if it has any here.
     pub fn runs(&self, replica: &ReplicaId) -> Option<&Runs> {
-        self.0.get(replica)
+        match &self.first {
+            Some((first, runs)) if first == replica => Some(runs),
+            _ => self.others.get(replica),
+        }
     }
 
     /// Replicas and their seqs, in id order.
     pub fn iter(&self) -> impl Iterator<Item = (&ReplicaId, &Runs)> {
-        self.0.iter()
+        self.first.iter().map(|(replica, runs)| (replica, runs)).chain(&self.others)
     }
 
     /// How many runs over all replicas.
     pub fn run_count(&self) -> usize {
-        self.0.values().map(Runs::len).sum()
+        self.iter().map(|(_, runs)| runs.len()).sum()
     }
 
     /// Whether it is the empty set.
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.first.is_none()
+    }
+}
+
+impl fmt::Debug for DotRuns {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_map().entries(self.iter()).finish()
+    }
+}
+
+impl Serialize for DotRuns {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_map(self.iter())
     }
 }
 
@@ -203,7 +266,9 @@ impl<'de> Deserialize<'de> for DotRuns {
         if map.values().any(Runs::is_empty) {
             return Err(de::Error::custom("a replica without a dot"));
         }
-        Ok(Self(map))
+        let mut set = Self::default();
+        map.iter().for_each(|(replica, runs)| set.insert_runs(*replica, runs));
+        Ok(set)
     }
 }
 
@@ -231,6 +296,15 @@ mod tests {
             runs.within(first.into(), last.into()).flat_map(|(first, last)| first..=last).eq(set)
         }
 
+        fn dots_in_any_order_are_encoded_as_a_sorted_map(dots: Vec<(u8, u8)>) -> bool {
+            let dots = dots.iter().map(|(id, seq)| Dot::new(ReplicaId::from_u128((id % 5).into()), (*seq).into()));
+            let (set, mut map, mut bytes) = (DotRuns::from_iter(dots.clone()), BTreeMap::<_, Runs>::new(), Vec::new());
+            dots.clone().for_each(|dot| map.entry(dot.replica).or_default().insert(dot.seq));
+            set.write(&mut bytes);
+            assert!({ dots }.all(|dot| set.contains(&dot)));
+            bytes == encode(&map) && decode(&bytes).as_ref() == Ok(&set) && DotRuns::read(&bytes) == Ok(set)
+        }
+
         fn touching_ranges_are_joined(ranges: Vec<(u8, u8)>) -> bool {
             let mut runs = Runs::default();
             let mut set = BTreeSet::new();
@@ -245,11 +319,19 @@ mod tests {
 
     #[test]
     fn hostile_runs_are_refused() {
-        // Two runs that touch; a run past the end; a replica with no dots.
+        // Two runs that touch; a run past the end.
         assert!(decode::<Runs>(&encode(&alloc::vec![(1_u64, 0_u64), (0, 0)])).is_err());
         assert!(decode::<Runs>(&encode(&alloc::vec![(1_u64, u64::MAX)])).is_err());
         assert!(decode::<Runs>(&encode(&alloc::vec![(u64::MAX, 0_u64)])).is_err());
-        let empty = BTreeMap::from([(ReplicaId::from_u128(1), Runs::default())]);
-        assert!(decode::<DotRuns>(&encode(&empty)).is_err());
+    }
+
+    #[test]
+    fn both_decoders_refuse_a_second_encoding_of_a_set() {
+        let of = |replica, last| (ReplicaId::from_u128(replica), Runs::from_range(1, last));
+        let (empty, repeated, descending) =
+            ([of(1, 1), of(2, 0)], [of(1, 1), of(1, 1)], [of(2, 1), of(1, 1)]);
+        for bytes in [encode(&empty[..]), encode(&repeated[..]), encode(&descending[..]), [0, 0].into()] {
+            assert_eq!(DotRuns::read(&bytes).unwrap_err(), decode::<DotRuns>(&bytes).unwrap_err());
+        }
     }
 }

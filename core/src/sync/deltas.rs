@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use crate::clock::Timestamp;
 use crate::codec::BoundedVec;
-use crate::gather::{gather, push_with};
+use crate::gather::push_with;
 use crate::id::{Chain, Dot, ReplicaId, SpaceId};
 use crate::limits::{DELTA_BYTES, FRAME_BYTES};
 use crate::replica::Space;
@@ -152,11 +152,13 @@ impl<'a, S: Store> Linker<'a, S> {
                 return Err(Unlinked::Fork(self.other_head(frame, &names, run)));
             }
         }
-        let last_of_run: BTreeMap<u32, usize> =
-            gather(frame.deltas.iter().enumerate().map(|(index, delta)| (delta.run, index)));
-        let mut received = Vec::new();
+        let mut last_of_run = alloc::vec![0; frame.runs.len()];
+        for (index, delta) in frame.deltas.iter().enumerate() {
+            *last_of_run.get_mut(delta.run as usize).ok_or(Nonsense)? = index;
+        }
+        let mut received = Vec::with_capacity(frame.deltas.len());
         for (index, wire) in frame.deltas.iter().enumerate() {
-            let run = frame.runs.get(wire.run as usize).ok_or(Nonsense)?;
+            let run = &frame.runs[wire.run as usize];
             let end = next[wire.run as usize].checked_add(wire.len).ok_or(Nonsense)?;
             let first_seq = core::mem::replace(&mut next[wire.run as usize], end);
             let (replica, intro) = names[run.name as usize];
@@ -176,7 +178,7 @@ impl<'a, S: Store> Linker<'a, S> {
             }
             let intro = self.intro(&replica, intro).ok_or(Nonsense)?;
             let mut link = self.link(&names, run, wire, (first_seq, previous, intro))?;
-            link.signature = run.signature.filter(|_| last_of_run[&wire.run] == index);
+            link.signature = run.signature.filter(|_| last_of_run[wire.run as usize] == index);
             received.push(link);
         }
         Ok(received)
@@ -197,6 +199,7 @@ impl<'a, S: Store> Linker<'a, S> {
         let chain = delta.chain(&self.space.id, &previous, &bytes);
         if let Some((key, _)) = self.names
             && self.space.heads.get(&delta.replica).is_none()
+            && !self.tails.heads.contains_key(&delta.replica)
         {
             self.tails.tags.insert(key.replica(&delta.replica), delta.replica);
         }
@@ -228,11 +231,9 @@ impl<'a, S: Store> Linker<'a, S> {
 
     fn known(&self, replica: &ReplicaId) -> (u64, Chain) {
         let here = self.space.heads.get(replica).map(|head| (head.seq, head.chain));
-        let here = here.unwrap_or_else(|| (0, crate::row::chain_start(&self.space.id, replica)));
-        match self.tails.heads.get(replica) {
-            Some(tail) if tail.seq >= here.0 => (tail.seq, tail.chain),
-            _ => here,
-        }
+        let tail = self.tails.heads.get(replica).filter(|tail| here.is_none_or(|here| tail.seq >= here.0));
+        let newest = tail.map(|tail| (tail.seq, tail.chain)).or(here);
+        newest.unwrap_or_else(|| (0, crate::row::chain_start(&self.space.id, replica)))
     }
 
     /// Resolves a name to a replica.
@@ -305,7 +306,8 @@ impl<'a, S: Store> Linker<'a, S> {
                     (&{ key }, &{ payload })
                 }
                 Row::OfKilled(number) => {
-                    let killed = killed.get_or_insert_with(|| Killed::new(&wire.kills));
+                    let listed = wire.kills.iter().map(|(index, runs)| (*index, runs));
+                    let killed = killed.get_or_insert_with(|| Killed::new(listed));
                     let (index, seq) = killed.nth(*number).ok_or(Nonsense)?;
                     let dot = Dot::new(id(index)?, seq);
                     replaces.push((put, dot));
@@ -365,13 +367,22 @@ impl<'a, S: Store> Linker<'a, S> {
 }
 
 /// Unpacks a gossiped delta without checking it against local state. `None` if it is invalid or its author does not match.
-pub(crate) fn unpack_alone(space: &SpaceId, gossiped: &Gossiped) -> Option<Received> {
+///
+/// The id is not derived again if the delta `before` it has the same author.
+pub(crate) fn unpack_alone(
+    space: &SpaceId,
+    gossiped: Gossiped,
+    before: Option<&Received>,
+) -> Option<Received> {
     let Intro { device, nonce } = gossiped.intro;
     let delta = Delta::decode(&gossiped.delta).ok()?;
-    if ReplicaId::derive(&device, space, &nonce) != delta.replica {
+    let known = before.filter(|before| (before.device, before.nonce) == (device, nonce));
+    if known.map_or_else(|| ReplicaId::derive(&device, space, &nonce), |known| known.delta.replica)
+        != delta.replica
+    {
         return None;
     }
-    let (bytes, previous) = (gossiped.delta.to_vec(), gossiped.previous);
+    let (bytes, previous) = (gossiped.delta.into_vec(), gossiped.previous);
     let chain = delta.chain(space, &previous, &bytes);
     let (signature, vouched, replaces) = (Some(gossiped.signature), false, Vec::new());
     Some(Received { delta, bytes, previous, chain, signature, vouched, device, nonce, replaces })

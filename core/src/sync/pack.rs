@@ -120,7 +120,7 @@ impl Packer {
         let kills: Vec<_> = delta.kills.iter().map(|(id, runs)| (self.names.of(*id), runs.clone())).collect();
         let is_proof = matches!(self.runs[run as usize].previous, Previous::Whole(_));
         let known = known.filter(|_| !is_proof);
-        let killed = known.filter(|_| !kills.is_empty()).map(|_| Killed::new(&kills));
+        let killed = known.filter(|_| !kills.is_empty()).map(|_| Killed::new(delta.kills.iter()));
         let whole = |Put { offset, key, payload }: &Put| WirePut {
             offset: *offset,
             row: Row::Key(key.clone()),
@@ -175,7 +175,7 @@ impl Packer {
         key: &RowKey,
         dot: &Dot,
         known: Option<&Known<'_>>,
-        killed: Option<&Killed>,
+        killed: Option<&Killed<&ReplicaId>>,
     ) {
         let has_room =
             self.named + MENTIONS <= FRAME_NAMED && self.names.names.len() + MENTIONS <= FRAME_REPLICAS;
@@ -192,7 +192,7 @@ impl Packer {
         }
         let number = known.zip(killed).filter(|_| self.named < FRAME_NAMED).and_then(|(known, killed)| {
             let replaced = known.replaced.by(dot)?;
-            killed.number(*self.names.index.get(&replaced.replica)?, replaced.seq)
+            killed.number(&replaced.replica, replaced.seq)
         });
         if let Some(number) = number {
             (put.row, self.named) = (Row::OfKilled(number), self.named + 1);

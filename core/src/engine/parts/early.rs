@@ -1,5 +1,6 @@
 //! Gossip that waits: for the check of its signature, for its dependencies, or for a commit.
 
+use alloc::boxed::Box;
 use alloc::collections::{BTreeMap, BTreeSet};
 use alloc::vec::Vec;
 
@@ -42,7 +43,7 @@ pub(crate) struct Unjudged {
     pub(crate) id: GossipId,
     /// The session of the peer that published it, if the host knows that.
     pub(crate) holder: Option<SessionId>,
-    pub(crate) received: Received,
+    pub(crate) received: Box<Received>,
 }
 
 impl Unjudged {

@@ -200,13 +200,31 @@ fn a_signature_on_a_link_with_a_lower_seq_covers_nothing() {
     // The second delta again, but linked to the end of the chain.
     let (space, mut link) = (reader.space.id, unpack(&frames[1]));
     link.previous = unpack(&frames[NEWS + 1]).previous;
-    let Received { delta, chain, .. } = crate::sync::unpack_alone(&space, &link).unwrap();
+    let Received { delta, chain, .. } = crate::sync::unpack_alone(&space, link.clone(), None).unwrap();
     link.signature =
         Ed25519::from_seed([1; 32]).sign(&signed_head(&space, &delta.replica, delta.last_seq(), &chain));
     let mut frames: Vec<Vec<u8>> = frames[..=NEWS].iter().map(|frame| with_wrong_signature(frame)).collect();
     frames.push(crate::codec::encode(&Gossip::Delta(link)));
     assert_eq!(backlog(&mut reader, &frames).1[..=NEWS], [Verdict::Reject; NEWS + 1]);
     assert_eq!(reader.stats().deltas_from_gossip, 0);
+}
+
+/// The author's id is derived once for adjacent messages.
+#[test]
+fn a_delta_signed_by_another_device_is_rejected_after_a_message_of_either() {
+    let [author, forger] = [1, 2].map(|seed| chain(seed, 2));
+    let decoded = [&author[1], &forger[0]].map(|frame| Gossip::decode(frame));
+    let [Ok(Gossip::Delta(mut forged)), Ok(Gossip::Delta(own))] = decoded else { panic!("both are deltas") };
+    let space = SpaceId([7; 32]);
+    let Received { delta, chain, .. } = crate::sync::unpack_alone(&space, forged.clone(), None).unwrap();
+    let head = signed_head(&space, &delta.replica, delta.last_seq(), &chain);
+    (forged.intro, forged.signature) = (own.intro, Ed25519::from_seed([2; 32]).sign(&head));
+    for before in [&author[0], &forger[0]] {
+        let frames = [before.clone(), crate::codec::encode(&Gossip::Delta(forged.clone()))];
+        let (mut reader, _) = counting_reader();
+        assert!(backlog(&mut reader, &frames).1.contains(&Verdict::Reject));
+        assert_eq!(reader.stats().deltas_from_gossip, 1);
+    }
 }
 
 #[test]

@@ -18,6 +18,7 @@ use core::ops::{Bound, ControlFlow};
 use crate::id::{ContentHash, Dot};
 use crate::row::stored::{StoredEntries, StoredEntry, write_entries};
 use crate::row::{Bytes, DeltaBytes, Entry, RowKey, take_put};
+use crate::store::changed_keys::KeyChange;
 use crate::store::dot_map::DotMap;
 use crate::store::format::{dot_value, write_dot};
 use crate::store::key_index::{KeyIndex, Vacancy};
@@ -101,8 +102,8 @@ impl MemoryStore {
             layer.changes_of(table).for_each(|(key, value)| self.change(table, key, value));
         }
         let mut shared = alloc::vec![None; layer.rows.len()];
-        for (key, _) in layer.changes_of(Table::Log) {
-            self.share_delta(key, layer, &mut shared);
+        for logged in layer.changes_of(Table::Log).take_while(|_| layer.rows.len() >= SHARED_PUTS) {
+            self.share_delta(logged, layer, &mut shared);
         }
         let (mut numbers, is_sorted) = (alloc::vec![DEAD; layer.rows.len()], self.rows.is_sorted());
         let waits = |row| is_sorted && !layer.rows[row].has_existed;
@@ -140,13 +141,18 @@ impl MemoryStore {
     }
 
     /// Makes records for the rows of a layer that hold exactly one put of a delta in the log.
-    fn share_delta(&mut self, key: &[u8], layer: &Layer, records: &mut [Option<Record>]) -> Option<()> {
-        let value = Arc::clone(self.get_plain(Table::Log, key)?);
+    fn share_delta(
+        &mut self,
+        (key, value): KeyChange<'_>,
+        layer: &Layer,
+        records: &mut [Option<Record>],
+    ) -> Option<()> {
         let DeltaBytes { start, puts, mut rest, .. } =
-            DeltaBytes::parse(StoredDelta::decode(&value).ok()?.delta).ok()?;
+            DeltaBytes::parse(StoredDelta::decode(value?).ok()?.delta).ok()?;
         if puts < SHARED_PUTS {
             return None;
         }
+        let value = Arc::clone(self.get_plain(Table::Log, key)?);
         let delta = self.records.share(Arc::clone(&value), start, puts);
         self.shared.insert(key.into(), delta);
         let mut live = Vec::with_capacity(puts);

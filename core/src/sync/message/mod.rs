@@ -47,11 +47,13 @@ pub(crate) use bulk::{
 };
 
 use crate::codec::{self, BoundedBytes, BoundedVec};
+use crate::error::CodecError;
 use crate::id::{Chain, DeviceKey, Nonce, ReplicaId, Root, Signature, SpaceId, VectorDigest};
 use crate::id::{cut, domain, hash};
 use crate::limits::{
     DELTA_REPLICAS, FRAME_REPLICAS, GOSSIP_BYTES, HELLO_LISTED, HELLO_REPLICAS, PRESENCE_BYTES,
 };
+use crate::row::stored::take_array;
 use crate::state::{Head, SignedHead, Tags};
 use crate::sync::table::{Table, WireDelta};
 
@@ -344,6 +346,16 @@ pub(crate) enum Gossip {
     Presence(Beat),
     /// The devices that a device sees, in the same form. Hosts use this.
     Sightings(Beat),
+}
+
+impl Gossip {
+    /// Accepts the same bytes as [`codec::decode`], which reads and compares the keys and hashes of a delta byte by byte.
+    pub(crate) fn decode(frame: &[u8]) -> Result<Self, CodecError> {
+        let Some(rest) = &mut frame.strip_prefix(&[0]) else { return codec::decode(frame) };
+        let intro = Intro { device: DeviceKey(take_array(rest)?), nonce: Nonce(take_array(rest)?) };
+        let (previous, signature) = (Chain(take_array(rest)?), Signature(take_array(rest)?));
+        Ok(Self::Delta(Gossiped { intro, previous, signature, delta: codec::decode(rest)? }))
+    }
 }
 
 /// One presence update: see `engine::presence`.

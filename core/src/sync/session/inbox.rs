@@ -79,11 +79,17 @@ impl Inbox {
         linker.may_name = !self.wants_keys;
         let unpacked = linker.unpack(frame);
         self.overlaps = linker.overlaps;
-        for received in unpacked? {
+        let unpacked = unpacked?;
+        for received in &unpacked {
             peer.confirm(received.delta.last());
             space.stats.rows_named += received.replaces.len() as u64;
-            self.queue_bytes += weight(&received);
-            self.queue.push_back(received);
+            self.queue_bytes += weight(received);
+        }
+        // An empty queue takes the vector, without a copy.
+        if self.queue.is_empty() {
+            self.queue = unpacked.into()
+        } else {
+            self.queue.extend(unpacked)
         }
         Ok(())
     }

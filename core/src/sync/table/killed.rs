@@ -2,43 +2,37 @@
 //!
 //! A delta may kill thousands of runs and name each of its rows by a killed dot. So both look-ups are binary searches.
 
-use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::ops::Range;
 
 use crate::row::Runs;
 
-/// The numbered dots. A replica is named by its index in the frame.
-pub(crate) struct Killed {
-    runs: Vec<Numbered>,
-    /// The range of each replica in `runs`.
-    of: BTreeMap<u32, Range<usize>>,
+/// The numbered dots. `N` names a replica: by its id, or by its index in the frame.
+pub(crate) struct Killed<N> {
+    runs: Vec<Numbered<N>>,
 }
 
-struct Numbered {
+struct Numbered<N> {
     /// How many dots come before this run.
     before: u64,
-    name: u32,
+    name: N,
     first: u64,
     last: u64,
 }
 
-impl Killed {
-    pub(crate) fn new(kills: &[(u32, Runs)]) -> Self {
-        let (mut runs, mut of, mut before) = (Vec::new(), BTreeMap::new(), 0_u64);
+impl<N: Copy + Ord> Killed<N> {
+    pub(crate) fn new<'a>(kills: impl Iterator<Item = (N, &'a Runs)>) -> Self {
+        let (mut runs, mut before) = (Vec::new(), 0_u64);
         for (name, set) in kills {
-            let start = runs.len();
             for (first, last) in set.iter() {
-                runs.push(Numbered { before, name: *name, first, last });
+                runs.push(Numbered { before, name, first, last });
                 before = before.saturating_add(last - first).saturating_add(1);
             }
-            of.insert(*name, start..runs.len());
         }
-        Self { runs, of }
+        Self { runs }
     }
 
     /// The dot with this number.
-    pub(crate) fn nth(&self, number: u32) -> Option<(u32, u64)> {
+    pub(crate) fn nth(&self, number: u32) -> Option<(N, u64)> {
         let number = u64::from(number);
         let at = self.runs.partition_point(|run| run.before <= number).checked_sub(1)?;
         let run = &self.runs[at];
@@ -46,10 +40,10 @@ impl Killed {
         Some((run.name, seq))
     }
 
-    /// The number of a dot, if the delta kills it and the number fits in 32 bits.
-    pub(crate) fn number(&self, name: u32, seq: u64) -> Option<u32> {
-        let runs = &self.runs[self.of.get(&name)?.clone()];
-        let run = runs.get(runs.partition_point(|run| run.last < seq)).filter(|run| run.first <= seq)?;
+    /// The number of a dot, if the delta kills it and the number fits in 32 bits. The names must ascend.
+    pub(crate) fn number(&self, name: N, seq: u64) -> Option<u32> {
+        let at = self.runs.partition_point(|run| (run.name, run.last) < (name, seq));
+        let run = self.runs.get(at).filter(|run| run.name == name && run.first <= seq)?;
         u32::try_from(run.before.saturating_add(seq - run.first)).ok()
     }
 }
@@ -72,7 +66,7 @@ mod tests {
                 runs.iter().flat_map(|(first, last)| first..=last).map(move |seq| (name, seq)).collect::<Vec<_>>()
             };
             let dots: Vec<(u32, u64)> = kills.iter().flat_map(walk).collect();
-            let killed = Killed::new(&kills);
+            let killed = Killed::new(kills.iter().map(|(name, runs)| (*name, runs)));
             (0..).zip(&dots).all(|(number, dot)| {
                 killed.nth(number) == Some(*dot) && killed.number(dot.0, dot.1) == Some(number)
             }) && killed.nth(u32::try_from(dots.len()).unwrap()).is_none()
@@ -84,7 +78,7 @@ mod tests {
     #[test]
     fn runs_of_more_than_u32_max_dots_do_not_overflow() {
         let all = Runs::from_range(1, u64::MAX - 1);
-        let killed = Killed::new(&[(0, all.clone()), (1, all)]);
+        let killed = Killed::new([(0, &all), (1, &all)].into_iter());
         assert_eq!(killed.nth(u32::MAX), Some((0, u64::from(u32::MAX) + 1)));
         assert_eq!((killed.number(0, 7), killed.number(1, 7)), (Some(6), None));
     }
