@@ -34,6 +34,7 @@ mod merging;
 mod mesh;
 mod pasts;
 mod presence;
+mod proving;
 mod pushing;
 mod quota;
 mod recording;

@@ -5,7 +5,7 @@ use alloc::vec::Vec;
 use crate::boundary::Event;
 use crate::codec;
 use crate::derived::index;
-use crate::id::{Dot, ReplicaId, Root, VectorDigest};
+use crate::id::{Dot, ReplicaId, Root};
 use crate::replica::space::{InFlight, MergeCommit, PlannedMerge, Space};
 use crate::row::RowKey;
 use crate::state::durable::Update;
@@ -25,7 +25,7 @@ impl<S: Store> Space<S> {
     /// Takes all changes as one commit, unless one is in flight or nothing has changed.
     pub(crate) fn take_commit(&mut self) -> Result<Option<Commit>, StoreError> {
         if self.is_idle() && self.durable.needs_hashing() {
-            self.durable_state()?;
+            self.durable_root()?;
         }
         let is_idle = self.is_idle();
         match self.intake.planned.take_if(|merge| is_idle && merge.commit == MergeCommit::Next) {
@@ -173,12 +173,8 @@ impl<S: Store> Space<S> {
         }
     }
 
-    /// The digest of the durable vector, and the durable root.
-    pub(crate) fn durable_state(&mut self) -> Result<(VectorDigest, Root), StoreError> {
-        self.durable.hashes(self.overlay.store())
-    }
-
+    /// Brings the durable tree up to date, and returns its root.
     pub(crate) fn durable_root(&mut self) -> Result<Root, StoreError> {
-        Ok(self.durable_state()?.1)
+        self.durable.root(self.overlay.store())
     }
 }

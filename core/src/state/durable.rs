@@ -23,7 +23,9 @@ pub(crate) struct Durable {
     /// The hashed replicas at the top of the tree, and the replicas that have changed since.
     top: BTreeMap<[u8; 32], [u8; 32]>,
     outdated: BTreeSet<ReplicaId>,
-    cached: Option<(VectorDigest, Root)>,
+    /// Both are computed on demand.
+    digest: Option<VectorDigest>,
+    root: Option<Root>,
 }
 
 /// What a commit changes in [`Durable`].
@@ -39,7 +41,8 @@ pub(crate) struct Update {
 impl Durable {
     pub(crate) fn new(heads: Heads, frontier: Frontier, log: LogBounds, tree: LiveTree) -> Self {
         let outdated = gather(heads.iter().map(|(replica, _)| *replica));
-        Self { heads, frontier, log, generation: 0, tree, top: BTreeMap::new(), outdated, cached: None }
+        let (generation, top, digest, root) = Default::default();
+        Self { heads, frontier, log, generation, tree, top, outdated, digest, root }
     }
 
     /// The update of a commit without listed changes.
@@ -49,8 +52,8 @@ impl Durable {
     }
 
     pub(crate) fn apply(&mut self, update: Update) {
-        (self.generation, self.frontier, self.log, self.cached) =
-            (update.generation, update.frontier, update.log, None);
+        (self.generation, self.frontier, self.log) = (update.generation, update.frontier, update.log);
+        (self.digest, self.root) = (None, None);
         self.outdated.extend(update.tree.replicas());
         self.tree.persisted(update.tree);
         for (replica, head) in update.heads {
@@ -74,10 +77,15 @@ impl Durable {
         self.tree.is_full(self.top.len())
     }
 
-    /// The digest of the vector, and the root. They are computed on demand.
-    pub(crate) fn hashes<S: Store>(&mut self, store: &S) -> Result<(VectorDigest, Root), StoreError> {
-        if let Some(hashes) = self.cached {
-            return Ok(hashes);
+    /// The digest of the vector.
+    pub(crate) fn digest(&mut self) -> VectorDigest {
+        *self.digest.get_or_insert_with(|| self.heads.digest())
+    }
+
+    /// Brings the tree up to date, and returns its root.
+    pub(crate) fn root<S: Store>(&mut self, store: &S) -> Result<Root, StoreError> {
+        if let Some(root) = self.root {
+            return Ok(root);
         }
         while let Some(replica) = self.outdated.first().copied() {
             let head = self.heads.get(&replica);
@@ -92,7 +100,7 @@ impl Durable {
             self.outdated.remove(&replica);
         }
         let nodes: Vec<_> = self.top.iter().map(|(place, hash)| (*place, *hash)).collect();
-        Ok(*self.cached.insert((self.heads.digest(), tree::top(&nodes))))
+        Ok(*self.root.insert(tree::top(&nodes)))
     }
 
     /// Whether the cached hashes, as far as they are up to date, agree with recomputed replica nodes.
@@ -102,7 +110,8 @@ impl Durable {
             self.outdated.contains(&node.replica) || self.top.get(&place) == Some(&hash)
         };
         nodes.iter().all(agrees)
-            && self.cached.is_none_or(|cached| cached == (self.heads.digest(), tree::root(nodes)))
+            && self.digest.is_none_or(|digest| digest == self.heads.digest())
+            && self.root.is_none_or(|root| root == tree::root(nodes))
     }
 
     /// The arrival number and the time of the oldest logged delta that `known` lacks, among the selected replicas.

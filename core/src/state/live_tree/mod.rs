@@ -156,6 +156,11 @@ impl LiveTree {
         self.stale.len() > MARKS.min(self.most_live + replicas + MARKS_BEYOND_DOTS)
     }
 
+    /// Whether the next root needs more than four leaves. With the small leaves of a simulation, one is enough.
+    pub(crate) fn is_costly(&self) -> bool {
+        self.stale.len() > self.leaf_dots / 64
+    }
+
     /// The marks and nodes for a commit that changes `dots`.
     pub(crate) fn changes(&self, dots: impl Iterator<Item = Dot>) -> TreeChanges {
         let (mut touched, mut last) = (BTreeSet::new(), None);

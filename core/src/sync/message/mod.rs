@@ -91,8 +91,12 @@ impl Key {
         self.tag(4, hash)
     }
 
+    pub(crate) fn vector(self, digest: &VectorDigest) -> Tag {
+        self.tag(3, &digest.0)
+    }
+
     pub(crate) fn claim(self, digest: &VectorDigest, root: &Root) -> Claim {
-        Claim { root: self.tag(2, &root.0), vector: self.tag(3, &digest.0) }
+        Claim { root: self.tag(2, &root.0), vector: self.vector(digest) }
     }
 }
 
@@ -105,6 +109,11 @@ pub(crate) struct Sum(#[serde(with = "postcard::fixint::le")] pub(crate) u64);
 pub(crate) struct Claim {
     pub(crate) root: Tag,
     pub(crate) vector: Tag,
+}
+
+impl Claim {
+    /// Identifies no state. A receiver needs no rule for it, because it differs from the receiver's own claim.
+    pub(crate) const BLANK: Self = Self { root: [0; 8], vector: [0; 8] };
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -31,7 +31,7 @@ impl Names {
     }
 
     /// Whether `heads` reach as far as `entry`.
-    pub(super) fn is_covered(&self, entry: &VectorEntry, heads: &Heads) -> bool {
+    pub(crate) fn is_covered(&self, entry: &VectorEntry, heads: &Heads) -> bool {
         self.ids.get(&entry.replica).is_some_and(|replica| heads.seq(replica) >= entry.seq())
     }
 }

@@ -1,4 +1,7 @@
 //! The proof of equality: both sides claim their durable state, and equal claims prove equal data.
+//!
+//! A root can cost more than the changes that it covers. So claims are compared by their vectors first, and a side
+//! withholds a costly claim that cannot be equal yet.
 
 use crate::replica::Space;
 use crate::store::{Store, StoreError};
@@ -14,6 +17,8 @@ pub(crate) struct Proof {
     peer_claim: Option<Claim>,
     /// The durable generation that this side last claimed.
     claimed: Option<u64>,
+    /// The last claim that this side sent was blank.
+    is_withheld: bool,
     /// The durable generation at which both sides last agreed.
     agreed: Option<u64>,
     proofs_left: u8,
@@ -43,8 +48,19 @@ impl Mismatch {
 impl Proof {
     /// Returns the claim to send for the durable state.
     pub(crate) fn claim<S: Store>(&mut self, space: &mut Space<S>, key: Key) -> Result<Claim, StoreError> {
-        self.claimed = Some(space.durable.generation);
+        (self.claimed, self.is_withheld) = (Some(space.durable.generation), false);
         own_claim(space, key)
+    }
+
+    /// Returns the claim to send instead, if the real one follows later.
+    pub(crate) const fn withhold(&mut self) -> Claim {
+        (self.claimed, self.is_withheld) = (None, true);
+        Claim::BLANK
+    }
+
+    /// Whether this side has agreed at `generation`, while the peer has only a blank claim of it.
+    pub(crate) fn owes_claim(&self, generation: u64) -> bool {
+        self.is_withheld && self.agreed == Some(generation)
     }
 
     pub(crate) const fn on_claim(&mut self, claim: Claim) {
@@ -57,8 +73,18 @@ impl Proof {
         space: &mut Space<S>,
         key: Option<Key>,
     ) -> Result<bool, StoreError> {
-        let Some((key, theirs)) = key.zip(self.peer_claim) else { return Ok(false) };
-        Ok(own_claim(space, key)? == theirs)
+        let Some(key) = key else { return Ok(false) };
+        Ok(self.comparable(space, key)?.is_some_and(|(ours, theirs)| ours == theirs))
+    }
+
+    /// This side's claim and the peer's, if both have the same vector. Otherwise no root is computed.
+    fn comparable<S: Store>(
+        &self,
+        space: &mut Space<S>,
+        key: Key,
+    ) -> Result<Option<(Claim, Claim)>, StoreError> {
+        let theirs = self.peer_claim.filter(|theirs| theirs.vector == key.vector(&space.durable.digest()));
+        theirs.map(|theirs| Ok((own_claim(space, key)?, theirs))).transpose()
     }
 
     pub(crate) const fn restart(&mut self) {
@@ -95,9 +121,8 @@ impl Proof {
         space: &mut Space<S>,
         key: Key,
     ) -> Result<Option<Mismatch>, StoreError> {
-        let Some(theirs) = self.peer_claim else { return Ok(None) };
-        let ours = own_claim(space, key)?;
-        if ours.vector != theirs.vector || ours.root == theirs.root || !space.is_settled() {
+        let Some((ours, theirs)) = self.comparable(space, key)? else { return Ok(None) };
+        if ours == theirs || !space.is_settled() {
             return Ok(None);
         }
         // A successful repair changes a claim and restarts the count. This ends, because the differences are finite.
@@ -122,6 +147,5 @@ impl Proof {
 }
 
 fn own_claim<S: Store>(space: &mut Space<S>, key: Key) -> Result<Claim, StoreError> {
-    let (digest, root) = space.durable_state()?;
-    Ok(key.claim(&digest, &root))
+    Ok(key.claim(&space.durable.digest(), &space.durable_root()?))
 }

@@ -66,7 +66,7 @@ impl Comparison {
         tags: &BTreeMap<Tag, ReplicaId>,
         offer: &Offer,
     ) -> Result<Begin, StoreError> {
-        space.durable_state()?;
+        space.durable_root()?;
         let mut comparison = Self::default();
         for (at, offered) in (0..).zip(offer.replicas.iter()).filter(|(_, offered)| offered.seen > 0) {
             let known = tags.get(&offered.replica).filter(|id| space.heads.seq(id) >= offered.seen);
@@ -93,7 +93,7 @@ impl Comparison {
         key: Key,
         round: u32,
     ) -> Result<Compare, StoreError> {
-        space.durable_state()?;
+        space.durable_root()?;
         let mut parts = Vec::new();
         while parts.len() < COMPARE_PARTS
             && let Some((at, range)) = self.queue.pop()
@@ -162,7 +162,7 @@ pub(super) fn answer<S: Store>(
     question: &Compare,
     compared: impl Fn(u32) -> Option<(ReplicaId, u64)>,
 ) -> Result<Vec<Message>, End> {
-    space.durable_state()?;
+    space.durable_root()?;
     let mut answer = Answer { key, children: Vec::new(), leaves: Vec::new() };
     for asked in question.parts.iter() {
         let (replica, seen) = compared(asked.place.at).ok_or(MISBEHAVED)?;

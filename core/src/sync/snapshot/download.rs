@@ -149,7 +149,7 @@ impl Download {
     ) -> Result<Option<Compare>, End> {
         let mut comparison = self.comparison.take().ok_or(MISBEHAVED)?;
         self.timer.on_progress(now, 128 * answer.children.len() + 32 * answer.leaves.len());
-        space.durable_state()?;
+        space.durable_root()?;
         comparison.on_answer(space, key, answer)?;
         if answer.last {
             return Ok(Some(self.ask(space, key, comparison)?));

@@ -51,7 +51,7 @@ impl SnapshotSender {
         if space.durable.heads.len() > OFFERED {
             return Ok(Message::BulkOffer);
         }
-        space.durable_state()?;
+        space.durable_root()?;
         self.offers += 1;
         let upload = Upload { offer: Some(self.offers), is_compared: false, ..upload(space) };
         let mut replicas = Vec::with_capacity(upload.heads.len());

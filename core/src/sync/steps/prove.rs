@@ -8,15 +8,19 @@ use crate::sync::message::{Claim, Key};
 use crate::sync::session::Session;
 
 impl Session {
-    /// Claims the durable state once everything is sent and all received data is settled.
+    /// Claims the durable state once everything is sent and all announced data is durable.
     pub(crate) fn prove<S: Store>(&mut self, cx: &mut Context<'_, S>) -> Result<(), End> {
         let generation = cx.space.durable.generation;
+        if self.proof.owes_claim(generation) {
+            return self.send_root(cx);
+        }
         let is_quiet = self.peer.has_vector
             && self.sender.upload.is_none()
             && cx.own_download().is_none()
             && self.inbox.is_empty()
             && cx.space.is_settled();
-        if !is_quiet || !self.proof.is_wanted(generation) {
+        // A long catch-up is quiet between its frames, and would use up the eager proofs.
+        if !is_quiet || !self.proof.is_wanted(generation) || self.is_behind(cx, self.key()?) {
             return Ok(());
         }
         if self.proof.spend(generation) {

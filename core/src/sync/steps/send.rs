@@ -26,7 +26,13 @@ impl Session {
         asked: Option<&[VectorEntry]>,
     ) -> Result<(), End> {
         let key = *self.key.get_or_insert_with(|| Key(cx.space.entropy.draw()));
-        let claim = self.proof.claim(cx.space, key)?;
+        // No peer has unpublished deltas. Its reply shows whether it has news too, which would outdate this root.
+        let is_ahead = asked.is_none() && cx.space.has_unpublished();
+        let claim = if cx.space.durable.tree.is_costly() && (is_ahead || self.is_behind(cx, key)) {
+            self.proof.withhold()
+        } else {
+            self.proof.claim(cx.space, key)?
+        };
         let dropped = self.schedule.take_dropped(cx.space.is_sending_paused());
         let (vector, me) = self.summary.build(cx.space, &mut self.names, key, asked.unwrap_or_default())?;
         cx.send(&Message::Hello(Hello {
@@ -42,6 +48,13 @@ impl Session {
         }));
         self.schedule.on_hello_sent(cx.space.durable.generation);
         Ok(())
+    }
+
+    /// Whether the peer has announced deltas that are not durable here.
+    pub(super) fn is_behind<S: Store>(&mut self, cx: &Context<'_, S>, key: Key) -> bool {
+        self.names.current(cx.space, key);
+        let is_missing = |entry: &VectorEntry| !self.names.is_covered(entry, &cx.space.durable.heads);
+        self.peer.ahead.iter().any(|entry| entry.seq() > 0 && is_missing(entry))
     }
 
     /// Another device reports that the peer has this side's durable root.

@@ -5,8 +5,8 @@ use rejoin_sim::members::{self, Twist};
 use rejoin_sim::planted::hunt;
 use rejoin_sim::{Plan, Simulation};
 
-/// Seeds that catch the rare faults, from `cargo xtask sim -- planted --seed 11`. They only save time: if a seed no longer
-/// catches its fault, the full search runs.
+/// Seeds that catch the rare faults, from `cargo xtask sim -- planted`. If a seed no longer catches its fault, a search of
+/// 5,000 schedules runs. `RecountFirst` may need more: add `--rule RecountFirst --schedules 30000` to find its next seed.
 const SHORTCUTS: &[(Rule, u64)] = &[
     (Rule::RenameUntold, 69_760_817_641_837),
     (Rule::AInsertIfSame, 255_917_726_237_304),
@@ -14,7 +14,7 @@ const SHORTCUTS: &[(Rule, u64)] = &[
     (Rule::BRemoveLearned, 224_276_966_951_958),
     (Rule::FeedTag, 234_601_337_808_432),
     (Rule::CountsAgain, 267_083_127_962_146),
-    (Rule::RecountFirst, 5_133_376_999_195),
+    (Rule::RecountFirst, 110_910_732_877_292),
 ];
 
 /// Whether the schedule fails without the rule, and passes with it.
