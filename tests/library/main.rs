@@ -1,6 +1,7 @@
 //! The library as an app uses it: two nodes on loopback, with stores on disk.
 
 mod backup;
+mod bad_links;
 mod beside;
 mod bounded;
 mod carried;
@@ -45,7 +46,6 @@ mod salvage;
 mod services;
 mod shelf;
 mod sleeping;
-mod slow_line;
 mod tables;
 mod testing;
 mod text_forms;

@@ -4,6 +4,7 @@
 
 mod agreement;
 mod asleep;
+mod demo;
 mod forwarder;
 mod memory;
 mod mesh;

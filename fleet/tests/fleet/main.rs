@@ -5,8 +5,8 @@
     reason = "the tests wait on their own threads, outside the hubs' runtimes"
 )]
 
+mod churn;
 mod hubs;
 mod model;
 mod placement;
-mod rebalance;
 mod support;

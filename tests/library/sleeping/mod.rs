@@ -85,27 +85,28 @@ async fn released() -> Builder {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_device_wakes_only_its_space_and_keeps_it_awake() {
+    tokio::join!(wakes_one_space(Node::memory_builder(), 0), wakes_one_space(released().await, 1));
+}
+
+async fn wakes_one_space(device: rejoin::Builder, number: usize) {
     let home = folder();
     // With a shorter time, a busy hub may close the space again before it has taken the stream that woke it.
     let hub = builder(&home).sleep_after(2 * A_WHILE).open().await.expect("opens");
     let tickets = fill(&hub, 3).await;
-    for (device, name, ticket) in
-        [(Node::memory_builder(), "s0", &tickets[0]), (released().await, "s1", &tickets[1])]
-    {
-        all_asleep(&hub).await;
-        let before = wakes(&hub);
-        let (device, copy) = joined(device, ticket).await;
-        assert_eq!(likes(&copy), 1);
-        sleep(4 * A_WHILE).await;
-        assert_eq!((hub.asleep().spaces, wakes(&hub)), (2, before + 1), "{name}");
-        hub.space_named(name).expect("awake").counter("likes").add(1).await.expect("saved");
-        until("the connected device gets the change", || likes(&copy) == 2).await;
-        copy.counter("likes").add(1).confirmed(1, PATIENCE).await.expect("the hub has it");
-        let root = copy.root().expect("read");
-        device.close().await.expect("closed");
-        all_asleep(&hub).await;
-        assert_eq!(listed(&hub, name).root, Some(root));
-    }
+    let (name, ticket) = (&format!("s{number}"), &tickets[number]);
+    all_asleep(&hub).await;
+    let before = wakes(&hub);
+    let (device, copy) = joined(device, ticket).await;
+    assert_eq!(likes(&copy), 1);
+    sleep(4 * A_WHILE).await;
+    assert_eq!((hub.asleep().spaces, wakes(&hub)), (2, before + 1), "{name}");
+    hub.space_named(name).expect("awake").counter("likes").add(1).await.expect("saved");
+    until("the connected device gets the change", || likes(&copy) == 2).await;
+    copy.counter("likes").add(1).confirmed(1, PATIENCE).await.expect("the hub has it");
+    let root = copy.root().expect("read");
+    device.close().await.expect("closed");
+    all_asleep(&hub).await;
+    assert_eq!(listed(&hub, name).root, Some(root));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,11 +9,11 @@ use rejoin_sim::{Plan, Simulation};
 /// 5,000 schedules runs. `RecountFirst` may need more: add `--rule RecountFirst --schedules 30000` to find its next seed.
 const SHORTCUTS: &[(Rule, u64)] = &[
     (Rule::RenameUntold, 69_760_817_641_837),
-    (Rule::AInsertIfSame, 255_917_726_237_304),
-    (Rule::AInsertIfUnknown, 5_427_800_943_332),
+    (Rule::AInsertIfSame, 209_010_166_965_199),
+    (Rule::AInsertIfUnknown, 82_256_972_023_733),
     (Rule::BRemoveLearned, 224_276_966_951_958),
-    (Rule::FeedTag, 234_601_337_808_432),
-    (Rule::CountsAgain, 267_083_127_962_146),
+    (Rule::FeedTag, 255_738_977_064_812),
+    (Rule::CountsAgain, 81_891_491_187_796),
     (Rule::RecountFirst, 110_910_732_877_292),
 ];
 
