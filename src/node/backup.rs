@@ -132,14 +132,32 @@ impl Node {
         let places = self.places(&saved, &what)?;
         let (made, places) = blocking(move || Ok((load(&path, &places, progress)?, places))).await?;
         let mut restored = Vec::new();
+        for saved in self.add_restored(made, &places)? {
+            let space = self.space_by_id(&saved.about.space)?;
+            if self.sleeps() {
+                // A space cannot sleep during its first commit. A failure of that commit loses no restored data.
+                let _ = space.settled().await;
+            }
+            restored.push(each(space, saved));
+        }
+        Ok(restored)
+    }
+
+    /// Moves restored stores to their places, and adds their spaces to this node: asleep if it has sleeping spaces.
+    fn add_restored(
+        &self,
+        made: Vec<(FreshStore, Saved)>,
+        places: &BTreeMap<SpaceId, (PathBuf, String)>,
+    ) -> Result<Vec<Saved>> {
+        let mut restored = Vec::new();
         let _turn = self.opening();
         self.check_open()?;
         // A space may have been joined, or a name taken, while the backup was read.
         for (space, (path, name)) in places {
-            if self.here(&space).is_some() {
-                return Err(Error::SpaceHere { space, path });
+            if self.here(space).is_some() {
+                return Err(Error::SpaceHere { space: *space, path: path.clone() });
             }
-            self.check_name(&space, &name)?;
+            self.check_name(space, name)?;
         }
         for (store, saved) in made {
             if let Some(directory) = self.0.directory.as_ref().filter(|_| self.is_damaged(&saved.about.space))
@@ -149,11 +167,16 @@ impl Node {
             store.put_in_place()?;
             restored.push(saved);
         }
-        let open = |saved: Saved| {
-            self.make_room();
-            Ok(each(self.open_file(saved.about.space)?, saved))
-        };
-        restored.into_iter().map(open).collect()
+        for id in restored.iter().map(|saved| saved.about.space) {
+            // A damaged space is listed already.
+            if self.sleeps() && self.0.stores.catalog().slot(&id).is_none() {
+                self.0.stores.catalog().add(id, places[&id].1.as_str().into(), None);
+            } else {
+                self.make_room();
+                self.open_file(id)?;
+            }
+        }
+        Ok(restored)
     }
 
     /// Chooses the file path and the local name of each selected space.

@@ -5,6 +5,7 @@ mod index;
 
 use std::time::Duration;
 
+use futures::FutureExt;
 use rejoin::net::keys::Keys;
 use rejoin::net::network::{Network, Settings};
 use rejoin::{Builder, Grant, Listed, Node, Restore, Role, Scope, Space, Ticket};
@@ -88,7 +89,7 @@ async fn a_device_wakes_only_its_space_and_keeps_it_awake() {
     tokio::join!(wakes_one_space(Node::memory_builder(), 0), wakes_one_space(released().await, 1));
 }
 
-async fn wakes_one_space(device: rejoin::Builder, number: usize) {
+async fn wakes_one_space(device: Builder, number: usize) {
     let home = folder();
     // With a shorter time, a busy hub may close the space again before it has taken the stream that woke it.
     let hub = builder(&home).sleep_after(2 * A_WHILE).open().await.expect("opens");
@@ -301,6 +302,20 @@ async fn sleeping_spaces_are_left_renamed_forgotten_saved_and_restored() {
     second.restore_each(&file, Restore::default(), |_| {}, |_, _| ()).await.expect("restored");
     all_asleep(&second).await;
     assert_eq!(second.list_spaces().iter().map(|space| space.root).collect::<Vec<_>>(), roots);
+}
+
+/// Regression: on a slow disk, a restore opened spaces faster than they finished their first commits, and ran out of files.
+/// With one thread, no commit finishes unless the restore waits for it.
+#[tokio::test]
+async fn a_restored_space_can_sleep_before_the_next_one_opens() {
+    let (home, other) = (folder(), folder());
+    let (hub, second, file) = (hub(&home).await, hub(&other).await, home.path().join("backup"));
+    fill(&hub, 3).await;
+    hub.backup_all(&file, false, |_| {}).await.expect("saved");
+    let state =
+        |space: Space, _| (space.settled().now_or_never().is_some(), likes(&space), second.space_count());
+    let states = second.restore_each(&file, Restore::default(), |_| {}, state).await.expect("restored");
+    assert_eq!(states, [(true, 1, 3); 3]);
 }
 
 /// Regression: the record of a sleeping space had its last addresses. In a fleet those are of former holders.
