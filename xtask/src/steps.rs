@@ -102,7 +102,10 @@ const LINTED: &str = "--locked --workspace --exclude rejoin-released --all-featu
 
 fn clippy(top: &Path) -> Result<(), String> {
     check(top, &format!("cargo clippy {LINTED} --all-targets -- -D warnings"))?;
-    check(top, "cargo check --locked -p rejoin-cli --no-default-features")?;
+    // With `-p rejoin-cli`, cargo would choose other features, and check over a hundred crates again.
+    let features = workspace::features_without(top, &["rejoin-cli", "rejoin-released"])?;
+    let bare = LINTED.replace("--all-features", &format!("--no-default-features --features {features}"));
+    check(top, &format!("cargo clippy {bare} --bin rejoin --example crdts -- -D warnings"))?;
     check(top, "cargo check --locked -p rejoin-core --no-default-features")
 }
 

@@ -42,6 +42,19 @@ fn build(top: &Path, command: &str) -> Result<Vec<Artifact>, String> {
     Ok(messages.filter(|message| message["reason"] == "compiler-artifact").map(Artifact).collect())
 }
 
+/// All features of the other packages in the workspace, for `--features`.
+pub(crate) fn features_without(top: &Path, left_out: &[&str]) -> Result<String, String> {
+    let metadata = Line::parse("cargo metadata --format-version 1 --no-deps").output(top)?;
+    let metadata: Value = serde_json::from_str(&metadata).map_err(|error| error.to_string())?;
+    let mut all = Vec::new();
+    for package in metadata["packages"].as_array().into_iter().flatten() {
+        let Some(name) = package["name"].as_str().filter(|name| !left_out.contains(name)) else { continue };
+        let features = package["features"].as_object().into_iter().flatten();
+        all.extend(features.map(|(feature, _)| format!("{name}/{feature}")));
+    }
+    Ok(all.join(","))
+}
+
 /// Builds `rejoin` or `rejoin-sim`, and returns its path.
 pub(crate) fn program(top: &Path, name: &str) -> Result<PathBuf, String> {
     // Cargo applies the features of dev-dependencies only if a test or an example is selected. This one is small.
