@@ -85,10 +85,9 @@ impl BufferedBackend {
     /// Starts to buffer permanently, and returns the first failure. An accepted file stays marked as in use.
     pub(super) fn fail(&self, error: StoreError) -> StoreError {
         let first = self.note_failure(error);
-        if self.0.is_deferred.load(Ordering::Acquire) {
-            // Without the mark, the next reader finds the damage again.
-            let _ = self.write_through();
-        }
+        // This also waits for a write that has begun, which must not land after those of the next database.
+        // Without the mark, the next reader finds the damage again.
+        let _ = self.write_through();
         first
     }
 

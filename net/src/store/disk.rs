@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::io;
 use std::ops::Bound;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use redb::{BackendError, StorageBackend};
@@ -25,6 +25,7 @@ pub(super) struct Disk {
     backend: Box<dyn StorageBackend>,
     closed: AtomicBool,
     skips_syncs: AtomicBool,
+    written_end: AtomicU64,
     directory: Mutex<Option<Arc<DirLock>>>,
     checksums: OnceLock<Checksums>,
 }
@@ -45,8 +46,9 @@ impl Disk {
             Err(BackendError::Unsupported) => true,
             Err(error) => return Err(error.into()),
         };
-        let (closed, skips_syncs, directory, checksums) = Default::default();
-        let disk = Self { backend: Box::new(backend), closed, skips_syncs, directory, checksums };
+        let (closed, skips_syncs, written_end, directory, checksums) = Default::default();
+        let disk =
+            Self { backend: Box::new(backend), closed, skips_syncs, written_end, directory, checksums };
         Ok(free.then(|| Arc::new(disk)))
     }
 
@@ -70,6 +72,11 @@ impl Disk {
         self.open()?.len()
     }
 
+    /// The end of the farthest write since the file was locked.
+    pub(super) fn written_end(&self) -> u64 {
+        self.written_end.load(Ordering::Relaxed)
+    }
+
     /// Reads without comparing checksums.
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
         self.open()?.read(offset, out)
@@ -78,7 +85,10 @@ impl Disk {
     pub(super) fn apply(&self, change: &Change<'_>) -> io::Result<()> {
         let backend = self.open()?;
         let done = match change {
-            Change::Write(offset, data) => backend.write(*offset, data),
+            Change::Write(offset, data) => {
+                self.written_end.fetch_max(offset + data.len() as u64, Ordering::Relaxed);
+                backend.write(*offset, data)
+            }
             Change::SetLen(len) => backend.set_len(*len),
             Change::Sync if self.skips_syncs.load(Ordering::Acquire) => Ok(()),
             Change::Sync => backend.sync_data(),

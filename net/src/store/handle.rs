@@ -1,6 +1,6 @@
 //! One open redb database on its buffered backend.
 
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak};
 
 use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTableMetadata, WriteTransaction};
 use rejoin_core::codec;
@@ -11,6 +11,7 @@ use super::error::{closed, failed, guard};
 use super::layout::{
     Bytes, COUNT, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, STORE, count_key, entry_count,
 };
+use super::lock;
 use super::table::TableReader;
 use super::transaction::{Transaction, set};
 
@@ -22,6 +23,8 @@ pub(super) struct Tables {
     /// Indexed by table number.
     readers: Vec<TableReader<ReadOnlyTable<Bytes, Bytes>>>,
     store: ReadOnlyTable<Bytes, Bytes>,
+    /// The same snapshot in the database that has replaced this one. While it lives, that database reuses no page of it.
+    pin: OnceLock<Arc<Self>>,
 }
 
 impl Tables {
@@ -33,6 +36,19 @@ impl Tables {
         let reader = self.reader(table);
         if reader.room().is_some() { entry_count(&self.store, table) } else { guard(|| reader.table().len()) }
     }
+
+    /// The size of all pages of the engine's tables. It reads each of them.
+    pub(super) fn used_bytes(&self) -> Result<u64, StoreError> {
+        let stats = self.readers.iter().map(|reader| guard(|| reader.table().stats()));
+        stats
+            .map(|stats| stats.map(|of| of.stored_bytes() + of.metadata_bytes() + of.fragmented_bytes()))
+            .sum()
+    }
+
+    fn shows_transaction(&self, count: u64) -> bool {
+        let is_equal = |found: redb::AccessGuard<'_, Bytes>| found.value() == count.to_be_bytes();
+        guard(|| self.store.get(COUNT).map(|found| found.is_some_and(is_equal))).unwrap_or(false)
+    }
 }
 
 /// An open database. Readers keep it open until it is closed explicitly.
@@ -41,12 +57,15 @@ pub(super) struct Handle {
     database: RwLock<Option<Database>>,
     backend: BufferedBackend,
     pub(super) layout: Layout,
+    /// Locked while a snapshot is taken, so that each is listed before it can be read.
+    snapshots: Mutex<Vec<Weak<Tables>>>,
 }
 
 impl Handle {
     /// The layout is that of a new file, until the caller has recognised another one.
     pub(super) const fn new(database: Database, backend: BufferedBackend) -> Self {
-        Self { database: RwLock::new(Some(database)), backend, layout: Layout::Packed }
+        let snapshots = Mutex::new(Vec::new());
+        Self { database: RwLock::new(Some(database)), backend, layout: Layout::Packed, snapshots }
     }
 
     /// Allows writes to the file. With `is_lazy`, they begin with the first transaction.
@@ -66,7 +85,8 @@ impl Handle {
     }
 
     /// Returns the tables as of the newest durable transaction.
-    pub(super) fn tables(&self) -> Result<Tables, StoreError> {
+    pub(super) fn tables(&self) -> Result<Arc<Tables>, StoreError> {
+        let mut snapshots = lock(&self.snapshots);
         let tables = self.read(|database| {
             let read = database.begin_read()?;
             let reader = |table: Table| {
@@ -74,8 +94,10 @@ impl Handle {
                 opened.map(|opened| TableReader::new(opened, self.layout.packs(table)))
             };
             let readers = Table::ALL.into_iter().map(reader).collect::<Result<_, _>>()?;
-            Ok(Tables { readers, store: read.open_table(STORE)? })
+            Ok(Arc::new(Tables { readers, store: read.open_table(STORE)?, pin: OnceLock::new() }))
         })?;
+        snapshots.retain(|snapshot| snapshot.strong_count() > 0);
+        snapshots.push(Arc::downgrade(&tables));
         // redb treats a failed commit as successful. The backend records the failure before redb makes that commit
         // visible.
         self.backend.failure().map_or(Ok(tables), Err)
@@ -140,6 +162,22 @@ impl Handle {
     /// Makes this handle read-only, because another handle now writes to the file.
     pub(super) fn retire(&self, error: StoreError) {
         self.backend.fail(error);
+    }
+
+    /// Whether another handle can take over after transaction `count`. It could not pin an older snapshot.
+    pub(super) fn can_hand_over(&self, count: u64) -> bool {
+        let is_newest = |tables: Arc<Tables>| tables.shows_transaction(count);
+        self.backend.failure().is_none()
+            && lock(&self.snapshots).iter().filter_map(Weak::upgrade).all(is_newest)
+    }
+
+    /// Retires this handle, although it has not failed. Its snapshots stay readable, because each keeps `pin`.
+    pub(super) fn hand_over(&self, pin: &Arc<Tables>) {
+        let snapshots = lock(&self.snapshots);
+        self.retire(StoreError::Io("the file was reopened".into()));
+        for tables in snapshots.iter().filter_map(Weak::upgrade) {
+            tables.pin.get_or_init(|| Arc::clone(pin));
+        }
     }
 
     /// Blocks reads too, because the pages of this handle may be overwritten.

@@ -47,7 +47,7 @@ mod writer;
 use std::fmt;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use redb::StorageBackend;
 use rejoin_core::store::{Commit, Store, StoreError, Table, Visit};
@@ -155,7 +155,7 @@ impl RedbStore {
     fn on(shared: Arc<Shared>, place: &str) -> Result<(Self, Writer), OpenError> {
         let unready = |error| OpenError::Unready { place: place.to_owned(), error };
         let handle = shared.ready().map_err(unready)?;
-        let tables = handle.tables().map_err(unready)?.into();
+        let tables = handle.tables().map_err(unready)?;
         let writer = Writer { shared: Arc::clone(&shared) };
         Ok((Self { tables, handle, shared }, writer))
     }
@@ -170,7 +170,7 @@ impl RedbStore {
     /// On an error the snapshot stays where it was.
     pub fn show(&mut self) -> Result<(), StoreError> {
         let (handle, tables) = self.shared.newest()?;
-        self.tables = tables.into();
+        self.tables = tables;
         let old = std::mem::replace(&mut self.handle, handle);
         self.shared.shown();
         drop(old);
@@ -220,14 +220,14 @@ impl RedbStore {
     /// Without this call, the file stays open until the store and all writers are dropped. After an error, the next
     /// opening repairs the file, and no commit is lost.
     ///
-    /// A file that has grown much is compacted first, because redb doubles its length when it needs room.
+    /// A file that has grown much, and has many free pages, is compacted first.
     pub fn close(self) -> Result<(), StoreError> {
         let Self { tables, handle, shared } = self;
         drop(tables);
         let ready = shared.close();
         drop(handle);
         let closed = ready.map_or(Ok(()), |ready| {
-            if shared.needs_compaction() {
+            if shared.needs_compaction(&ready) {
                 // A live clone prevents this. After a disk error, closing fails too.
                 let _ = ready.compact();
             }
@@ -237,6 +237,11 @@ impl RedbStore {
         shared.disk.close();
         closed
     }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // These locks are never held during an uncaught panic: redb's panics are caught at a lower level.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl fmt::Debug for RedbStore {

@@ -119,7 +119,7 @@ impl Opening {
         self.handle.layout
     }
 
-    pub(super) fn tables(&self) -> Result<Tables, StoreError> {
+    pub(super) fn tables(&self) -> Result<Arc<Tables>, StoreError> {
         self.handle.tables()
     }
 
@@ -158,7 +158,7 @@ pub(super) fn look(disk: &Arc<Disk>, options: &OpenOptions, place: &str) -> Resu
     Ok(Opening { closed: is_clean, ..opening })
 }
 
-/// Like [`look`] for a closed file, without verifying the whole file.
+/// Like [`look`] for a file that was closed or is known to be intact, without verifying the whole file.
 pub(super) fn look_again(disk: &Arc<Disk>, options: &OpenOptions, place: &str) -> Result<Opening, OpenError> {
     open_database(disk, options, place, false)
 }

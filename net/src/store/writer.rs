@@ -7,8 +7,10 @@
 //!
 //! The current snapshot keeps its old database, and the new database pins that snapshot's pages until the next `show`.
 //! After that, clones of the old snapshot return errors.
+//!
+//! A growing file is also reopened, to [round up its length](length). That is no failure, so clones stay readable.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, Weak};
 
 use redb::ReadableDatabase;
 use rejoin_core::engine::SideRecord;
@@ -18,9 +20,10 @@ use super::disk::Disk;
 use super::error::{OpenError, closed, io_error};
 use super::handle::{Handle, HostChange, Tables};
 use super::layout::{HOST, Layout};
+use super::length::{self, Growth};
 use super::side::SideFile;
 use super::upgrade::upgrade;
-use super::{OpenOptions, length, open};
+use super::{OpenOptions, lock, open};
 
 /// Makes commits durable.
 ///
@@ -86,8 +89,7 @@ pub(super) struct Shared {
     place: String,
     /// Whether the file had been closed cleanly before the first opening.
     pub(super) was_closed: bool,
-    /// The length of the file at that opening, before it was rounded up.
-    opened_bytes: u64,
+    growth: Growth,
     /// Locked only briefly.
     current: Mutex<Current>,
     /// The number of durable transactions. It wraps, because a damaged file may hold any number.
@@ -102,9 +104,11 @@ struct Current {
     /// until it is.
     unshown: bool,
     /// Pins the pages of the snapshot that is read through an older handle.
-    pin: Option<Tables>,
+    pin: Option<Arc<Tables>>,
     /// The failed handles whose pages are pinned.
     retired: Vec<Weak<Handle>>,
+    /// The handles that were replaced without a failure. Their pins last only until the next failure.
+    replaced: Vec<Weak<Handle>>,
 }
 
 enum State {
@@ -142,27 +146,19 @@ impl Shared {
             opening = opening.lazily();
         }
         let handle = Arc::new(opening.finish(place)?);
-        let current = Current { state: State::Ready(handle), unshown: false, pin: None, retired: Vec::new() };
+        let (unshown, pin, retired, replaced) = Default::default();
+        let current = Current { state: State::Ready(handle), unshown, pin, retired, replaced };
         let (current, turn) = (Mutex::new(current), Mutex::new(count));
-        let (options, place) = (options.clone(), place.to_owned());
-        Ok(Arc::new(Self {
-            disk,
-            options,
-            place,
-            was_closed,
-            opened_bytes,
-            current,
-            turn,
-            side: Mutex::default(),
-        }))
+        let (options, place, growth) = (options.clone(), place.to_owned(), Growth::since(opened_bytes));
+        Ok(Arc::new(Self { disk, options, place, was_closed, growth, current, turn, side: Mutex::default() }))
     }
 
     pub(super) fn set_side_file(&self, side: SideFile) {
         *lock(&self.side) = Some(side);
     }
 
-    pub(super) fn needs_compaction(&self) -> bool {
-        self.disk.len().is_ok_and(|bytes| length::needs_compaction(self.opened_bytes, bytes, &self.options))
+    pub(super) fn needs_compaction(&self, handle: &Handle) -> bool {
+        self.growth.needs_compaction(&self.disk, &self.options, || handle.tables().ok()?.used_bytes().ok())
     }
 
     /// The database that new reads and transactions go to.
@@ -174,7 +170,7 @@ impl Shared {
     }
 
     /// Returns the current database, and its tables as of the newest transaction.
-    pub(super) fn newest(&self) -> Result<(Arc<Handle>, Tables), StoreError> {
+    pub(super) fn newest(&self) -> Result<(Arc<Handle>, Arc<Tables>), StoreError> {
         let look = || {
             let handle = self.ready()?;
             let tables = handle.tables()?;
@@ -216,17 +212,16 @@ impl Shared {
 
     fn transact(&self, commit: &Commit, host: &[HostChange]) -> Result<Merged, StoreError> {
         let mut count = lock(&self.turn);
-        let handle = self.recovered(*count)?;
         if lock(&self.current).unshown {
             return Err(StoreError::Io("the last commit is not shown yet; show it first".into()));
         }
+        self.round_up(*count);
+        let handle = self.recovered(*count)?;
         let (mut merged, next) = (Merged::default(), count.wrapping_add(1));
         match handle.write(next, commit, host, &mut merged) {
             Ok(()) => *count = next,
             Err(error) => {
-                self.retire(&handle, &error);
-                // Dropping a database closes it, which is slow. Do it outside the lock.
-                drop((handle, self.set(State::Broken(error.clone()))));
+                self.retire(handle, &error);
                 // If reopening fails too, report the original error.
                 let is_there = self.reopen(*count, true).map_err(|_| error.clone())?;
                 if !is_there {
@@ -238,12 +233,34 @@ impl Shared {
         Ok(merged)
     }
 
-    /// Makes a handle read-only. It stays readable until the snapshot advances.
-    fn retire(&self, handle: &Arc<Handle>, error: &StoreError) {
+    /// Extends a growing file, and opens it again, because redb reads the length only at an opening. If that fails, the
+    /// store goes on with the old database, or recovers as after a failed transaction.
+    fn round_up(&self, count: u64) -> Option<()> {
+        let old = self.ready().ok()?;
+        self.disk.extend_to(self.growth.next_length(&self.disk, || old.can_hand_over(count))?).ok()?;
+        let opening = open::look_again(&self.disk, &self.options, &self.place).ok()?;
+        old.hand_over(&opening.tables().ok()?);
+        match opening.finish(&self.place) {
+            Ok(new) => {
+                lock(&self.current).replaced.push(Arc::downgrade(&old));
+                drop(self.set(State::Ready(Arc::new(new))));
+            }
+            Err(error) => self.retire(old, &error.into()),
+        }
+        Some(())
+    }
+
+    /// Makes the current handle read-only after a failure. It stays readable until the snapshot advances.
+    fn retire(&self, handle: Arc<Handle>, error: &StoreError) {
         handle.retire(error.clone());
         let mut current = lock(&self.current);
-        current.retired.retain(|handle| handle.strong_count() > 0);
-        current.retired.push(Arc::downgrade(handle));
+        let Current { retired, replaced, .. } = &mut *current;
+        retired.append(replaced);
+        retired.retain(|handle| handle.strong_count() > 0);
+        retired.push(Arc::downgrade(&handle));
+        drop(current);
+        // Dropping a database closes it, which is slow. Do it outside the lock.
+        drop((handle, self.set(State::Broken(error.clone()))));
     }
 
     /// Returns the database, and reopens it first if needed.
@@ -286,9 +303,4 @@ impl From<OpenError> for StoreError {
             error => Self::Io(error.to_string()),
         }
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // These locks are never held during an uncaught panic: redb's panics are caught at a lower level.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -8,6 +8,7 @@ mod damage;
 mod disk;
 mod faults;
 mod files;
+mod length;
 mod packs;
 mod random;
 mod record;

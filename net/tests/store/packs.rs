@@ -9,7 +9,7 @@ use rejoin_core::store::{Change, Commit, MemoryStore, Merge, Merged, Store, Stor
 use rejoin_testkit::{sample_or, setting};
 
 use crate::conformance::{open, scanned};
-use crate::disk::{Fault, TestDisk};
+use crate::disk::TestDisk;
 use crate::random::Random;
 use crate::script::contents;
 
@@ -127,54 +127,6 @@ fn packs_fill_their_pages() {
     let ascending = bytes_an_entry(0..20_000);
     let scattered = bytes_an_entry((0..20_000).map(|number| number * 7919 % 20_000));
     assert!(ascending <= 30 && scattered <= 50, "{ascending} and {scattered} bytes an entry");
-}
-
-#[test]
-fn closing_gives_back_the_room_of_a_large_stage() {
-    let disk = TestDisk::new(Vec::new());
-    let (mut store, writer) = open(&disk);
-    let staged = |value: Option<Vec<u8>>| (0..20_u8).map(move |n| (Table::Stage, vec![n], value.clone()));
-    let rows = (0..200_u8).map(|n| (Table::Rows, vec![n], Some(vec![n; 9000])));
-    for changes in [staged(Some(vec![7; 1_000_000])).collect(), rows.chain(staged(None)).collect()] {
-        writer.commit(&Commit::new(0, changes)).unwrap();
-    }
-    store.show().unwrap();
-    let before = contents(&store).unwrap();
-    store.close().unwrap();
-    assert!(disk.state().pages.len() < 6_000_000);
-    let (store, _) = open(&disk);
-    assert!(store.was_closed() && contents(&store).unwrap() == before);
-}
-
-/// A closed file of 10 MB without free pages.
-fn full_file() -> Vec<u8> {
-    let disk = TestDisk::new(Vec::new());
-    let ((store, writer), mut random) = (open(&disk), Random(7));
-    let rows = (0..2500_u16).map(|n| (Table::Rows, n.to_be_bytes().to_vec(), Some(random.bytes(4000))));
-    writer.commit(&Commit::new(0, rows.collect())).unwrap();
-    store.close().unwrap();
-    let disk = TestDisk::new(disk.bytes());
-    redb::Builder::new().create_with_backend(disk.clone()).unwrap().compact().unwrap();
-    disk.bytes()
-}
-
-/// One `map put` after an import took a file from 168 MB to 336 MB, and it stayed there.
-#[test]
-fn a_few_writes_do_not_double_a_full_file() {
-    let full = full_file();
-    // The first change of an opening makes the file longer. A disk may refuse that.
-    for fault in [Fault::None, Fault::Change(1)] {
-        let disk = TestDisk::new(full.clone());
-        disk.fail(fault);
-        let (store, writer) = open(&disk);
-        let rows = (0..100_u8).map(|n| (Table::Rows, vec![99, n], Some(vec![n; 4000])));
-        writer.commit(&Commit::new(0, rows.collect())).unwrap();
-        store.close().unwrap();
-        let grown = disk.bytes().len().saturating_sub(full.len());
-        assert_eq!(grown < 1_000_000, fault == Fault::None, "it grew by {grown} bytes");
-        let (store, _) = open(&disk);
-        assert!(store.was_closed() && store.count(Table::Rows) == Ok(2600));
-    }
 }
 
 /// The hash of a dot comes before its row key, which shares most of its bytes with the key before it.

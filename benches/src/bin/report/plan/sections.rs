@@ -479,7 +479,7 @@ fn signing() -> Section {
 
 const WRITES_WHY: &str = "each write searches the indexes of the transaction, the next commit and the store, and each \
     surviving row is hashed. See [rows in memory](decisions/memory.md)";
-const ROOT_WHY: &str = "a sync compares root hashes at the start and the end, and one changed row rehashes its block of 256. \
+const ROOT_WHY: &str = "a sync ends with a comparison of root hashes, and one changed row rehashes its block of 256. \
     Each change also updates a row and a dot in sorted tables";
 const HEAP_WHY: &str = "a row stores its full key, timestamp and hash, and is indexed by key and by dot";
 const SAVED_WHY: &str =
