@@ -400,8 +400,7 @@ fn import() -> Section {
             setting: Setting { workload: "import", rows: 1_000_000, batch: 2000, ..BASE },
             contenders: vec![node(OURS, "")],
             metrics: vec![
-                metric("s", "seconds", Less, Figure(5.0))
-                    .why("closing alone takes about a third, because redb compacts the file that has grown"),
+                metric("s", "seconds", Less, Figure(5.0)),
                 metric("files", "B on disk", Less, Figure(130e6)),
             ],
         }],
