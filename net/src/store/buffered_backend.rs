@@ -85,8 +85,8 @@ impl BufferedBackend {
     /// Starts to buffer permanently, and returns the first failure. An accepted file stays marked as in use.
     pub(super) fn fail(&self, error: StoreError) -> StoreError {
         let first = self.note_failure(error);
-        // This also waits for a write that has begun, which must not land after those of the next database.
-        // Without the mark, the next reader finds the damage again.
+        // This call also waits for a running write, so that it cannot overwrite a page of the next database.
+        // If the mark cannot be written, the next reader finds the damage again.
         let _ = self.write_through();
         first
     }
