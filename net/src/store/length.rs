@@ -64,3 +64,24 @@ impl Growth {
             && used_bytes().is_some_and(|used| used < closed - closed / 8)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use redb::backends::InMemoryBackend;
+
+    use super::super::disk::Change;
+    use super::*;
+
+    #[test]
+    fn each_length_is_tried_once_up_to_the_limit() {
+        let disk = Disk::claim(InMemoryBackend::new()).expect("no locks").expect("not in use");
+        let growth = Growth::since(0);
+        for (mib, rounded_mib) in [(7, None), (9, Some(16)), (10, None), (33, Some(64)), (65, None)] {
+            disk.extend_to(mib << 20).expect("memory");
+            disk.apply(&Change::Write((mib << 20) - 1, vec![1].into())).expect("memory");
+            assert_eq!(growth.next_length(&disk, || false), None);
+            let expected = rounded_mib.map(|mib| (mib << 20) + PAGE_BYTES);
+            assert_eq!(growth.next_length(&disk, || true), expected, "{mib} MiB");
+        }
+    }
+}
