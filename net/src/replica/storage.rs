@@ -57,8 +57,7 @@ impl Storage {
         }
     }
 
-    /// Recovers after a failed commit. A fact that the host wrote, and that is not visible yet, may block the next
-    /// commit.
+    /// Moves to the reopened file after a failed commit, so that the failed database is closed.
     pub(super) fn recover(&mut self) {
         #[cfg(not(target_family = "wasm"))]
         if let Self::Disk(store) = self {

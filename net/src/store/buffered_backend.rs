@@ -31,7 +31,8 @@ use super::error::io_error;
 /// The block size of the buffer, equal to redb's page size.
 const BLOCK_BYTES: u64 = 4096;
 /// The error for a read of a snapshot that was invalidated.
-const GIVEN_UP: &str = "the file was reopened during this read, because a commit failed: read again";
+pub(super) const GIVEN_UP: &str =
+    "the file was reopened during this read, because a commit failed: read again";
 
 /// The buffering backend. Clones share their state: redb holds one, and the store another.
 #[derive(Clone)]

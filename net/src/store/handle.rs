@@ -1,12 +1,14 @@
 //! One open redb database on its buffered backend.
 
+use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak};
 
 use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTableMetadata, WriteTransaction};
 use rejoin_core::codec;
-use rejoin_core::store::{Commit, Merged, StoreError, Table};
+use rejoin_core::store::{Commit, Merged, StoreError, Table, Visit};
 
-use super::buffered_backend::BufferedBackend;
+use super::buffered_backend::{BufferedBackend, GIVEN_UP};
 use super::error::{closed, failed, guard};
 use super::layout::{
     Bytes, COUNT, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, STORE, count_key, entry_count,
@@ -18,23 +20,51 @@ use super::transaction::{Transaction, set};
 /// A change of the host table: a key, and its new value or `None` to remove it.
 pub type HostChange = (Vec<u8>, Option<Vec<u8>>);
 
+type Reader = TableReader<ReadOnlyTable<Bytes, Bytes>>;
+
 /// The tables of one snapshot.
 pub(super) struct Tables {
     /// Indexed by table number.
-    readers: Vec<TableReader<ReadOnlyTable<Bytes, Bytes>>>,
+    readers: Vec<Reader>,
+    /// Every transaction changes this table. It has one page, which redb keeps in memory.
     store: ReadOnlyTable<Bytes, Bytes>,
     /// The same snapshot in the database that has replaced this one. While it lives, that database reuses no page of it.
     pin: OnceLock<Arc<Self>>,
+    /// Its pages may have been overwritten, although other snapshots of its handle are intact.
+    is_given_up: AtomicBool,
 }
 
 impl Tables {
-    pub(super) fn reader(&self, table: Table) -> &TableReader<ReadOnlyTable<Bytes, Bytes>> {
-        &self.readers[table as usize]
+    pub(super) fn read<T>(
+        &self,
+        table: Table,
+        read: impl FnOnce(&Reader) -> Result<T, StoreError>,
+    ) -> Result<T, StoreError> {
+        let in_use = || if self.is_given_up() { Err(StoreError::Io(GIVEN_UP.into())) } else { Ok(()) };
+        in_use()?;
+        let result = read(&self.readers[table as usize]);
+        // A page may have been overwritten during the read.
+        in_use().and(result)
+    }
+
+    /// Like [`Self::read`] for a scan. The visitor sees no entry that was read after the snapshot was given up.
+    pub(super) fn scan(
+        &self,
+        table: Table,
+        visit: Visit<'_>,
+        scan: impl FnOnce(&Reader, Visit<'_>) -> Result<(), StoreError>,
+    ) -> Result<(), StoreError> {
+        let mut checked = |key: &[u8], value: &[u8]| {
+            if self.is_given_up() { ControlFlow::Break(()) } else { visit(key, value) }
+        };
+        self.read(table, |reader| scan(reader, &mut checked))
     }
 
     pub(super) fn count(&self, table: Table) -> Result<u64, StoreError> {
-        let reader = self.reader(table);
-        if reader.room().is_some() { entry_count(&self.store, table) } else { guard(|| reader.table().len()) }
+        self.read(table, |reader| match reader.room() {
+            Some(_) => entry_count(&self.store, table),
+            None => guard(|| reader.table().len()),
+        })
     }
 
     /// The size of all pages of the engine's tables. It reads each of them.
@@ -45,9 +75,18 @@ impl Tables {
             .sum()
     }
 
-    fn shows_transaction(&self, count: u64) -> bool {
-        let is_equal = |found: redb::AccessGuard<'_, Bytes>| found.value() == count.to_be_bytes();
-        guard(|| self.store.get(COUNT).map(|found| found.is_some_and(is_equal))).unwrap_or(false)
+    /// Returns the number of transactions before this snapshot, unless it is damaged.
+    pub(super) fn transactions(&self) -> Option<u64> {
+        let bytes = guard(|| self.store.get(COUNT).map(|found| found?.value().try_into().ok()));
+        bytes.ok()?.map(u64::from_be_bytes)
+    }
+
+    pub(super) fn give_up(&self) {
+        self.is_given_up.store(true, Ordering::Release);
+    }
+
+    pub(super) fn is_given_up(&self) -> bool {
+        self.is_given_up.load(Ordering::Acquire)
     }
 }
 
@@ -94,7 +133,8 @@ impl Handle {
                 opened.map(|opened| TableReader::new(opened, self.layout.packs(table)))
             };
             let readers = Table::ALL.into_iter().map(reader).collect::<Result<_, _>>()?;
-            Ok(Arc::new(Tables { readers, store: read.open_table(STORE)?, pin: OnceLock::new() }))
+            let (pin, is_given_up) = Default::default();
+            Ok(Arc::new(Tables { readers, store: read.open_table(STORE)?, pin, is_given_up }))
         })?;
         snapshots.retain(|snapshot| snapshot.strong_count() > 0);
         snapshots.push(Arc::downgrade(&tables));
@@ -164,11 +204,15 @@ impl Handle {
         self.backend.fail(error);
     }
 
-    /// Whether another handle can take over after transaction `count`. It could not pin an older snapshot.
-    pub(super) fn can_hand_over(&self, count: u64) -> bool {
-        let is_newest = |tables: Arc<Tables>| tables.shows_transaction(count);
-        self.backend.failure().is_none()
-            && lock(&self.snapshots).iter().filter_map(Weak::upgrade).all(is_newest)
+    /// Returns the error that has made this handle read-only, if there is one.
+    pub(super) fn check(&self) -> Result<(), StoreError> {
+        self.backend.failure().map_or(Ok(()), Err)
+    }
+
+    /// Returns the snapshots that are still read and match `filter`.
+    pub(super) fn snapshots(&self, filter: impl Fn(&Tables) -> bool) -> Vec<Weak<Tables>> {
+        let matches = |tables: &&Weak<Tables>| tables.upgrade().is_some_and(|tables| filter(&tables));
+        lock(&self.snapshots).iter().filter(matches).cloned().collect()
     }
 
     /// Retires this handle, although it has not failed. Its snapshots stay readable, because each keeps `pin`.

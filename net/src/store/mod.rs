@@ -36,6 +36,7 @@ mod open;
 mod pack;
 mod pending;
 mod place;
+mod readers;
 mod remains;
 mod rewrite;
 mod side;
@@ -98,8 +99,8 @@ impl Default for OpenOptions {
 
 /// A read snapshot of a store on disk.
 ///
-/// A clone stays at the snapshot from which it was cloned. After a failed commit, a clone may be
-/// [invalidated](Self::is_given_up), and its reads fail.
+/// A clone stays at the snapshot from which it was cloned. After a failed write, a clone may be
+/// [invalidated](Self::is_given_up), and its reads fail. So may a store that is not shown between two commits.
 #[derive(Clone)]
 pub struct RedbStore {
     // Fields are dropped in order, and the tables must be dropped before their handle.
@@ -153,9 +154,8 @@ impl RedbStore {
     }
 
     fn on(shared: Arc<Shared>, place: &str) -> Result<(Self, Writer), OpenError> {
-        let unready = |error| OpenError::Unready { place: place.to_owned(), error };
-        let handle = shared.ready().map_err(unready)?;
-        let tables = handle.tables().map_err(unready)?;
+        let (handle, tables) =
+            shared.show().map_err(|error| OpenError::Unready { place: place.to_owned(), error })?;
         let writer = Writer { shared: Arc::clone(&shared) };
         Ok((Self { tables, handle, shared }, writer))
     }
@@ -169,18 +169,17 @@ impl RedbStore {
     ///
     /// On an error the snapshot stays where it was.
     pub fn show(&mut self) -> Result<(), StoreError> {
-        let (handle, tables) = self.shared.newest()?;
+        let (handle, tables) = self.shared.show()?;
+        // The old tables must be dropped before their handle.
         self.tables = tables;
-        let old = std::mem::replace(&mut self.handle, handle);
-        self.shared.shown();
-        drop(old);
+        self.handle = handle;
         Ok(())
     }
 
     /// Returns whether this clone is no longer readable, because its pages may have been overwritten after a failed
     /// commit.
     pub fn is_given_up(&self) -> bool {
-        self.handle.is_given_up()
+        self.handle.is_given_up() || self.tables.is_given_up()
     }
 
     /// Returns the number of keys in a table, in constant time.
@@ -252,14 +251,14 @@ impl fmt::Debug for RedbStore {
 
 impl Store for RedbStore {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.tables.reader(table).get(key)
+        self.tables.read(table, |reader| reader.get(key))
     }
 
     fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        self.tables.reader(table).scan(first, visit)
+        self.tables.scan(table, visit, |reader, visit| reader.scan(first, visit))
     }
 
     fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        self.tables.reader(table).scan_back(end, visit)
+        self.tables.scan(table, visit, |reader, visit| reader.scan_back(end, visit))
     }
 }

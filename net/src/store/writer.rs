@@ -5,10 +5,8 @@
 //! last write failed, and the commit then counts as successful. If reopening fails too, the next commit retries. A
 //! store therefore recovers automatically when its disk has room again.
 //!
-//! The current snapshot keeps its old database, and the new database pins that snapshot's pages until the next `show`.
-//! After that, clones of the old snapshot return errors.
-//!
 //! A growing file is also reopened, to [round up its length](length). That is no failure, so clones stay readable.
+//! [`Readers`] says which snapshots outlive a failure.
 
 use std::sync::{Arc, Mutex, Weak};
 
@@ -21,6 +19,7 @@ use super::error::{OpenError, closed, io_error};
 use super::handle::{Handle, HostChange, Tables};
 use super::layout::{HOST, Layout};
 use super::length::{self, Growth};
+use super::readers::Readers;
 use super::side::SideFile;
 use super::upgrade::upgrade;
 use super::{OpenOptions, lock, open};
@@ -92,23 +91,34 @@ pub(super) struct Shared {
     growth: Growth,
     /// Locked only briefly.
     current: Mutex<Current>,
-    /// The number of durable transactions. It wraps, because a damaged file may hold any number.
     /// Locked for the duration of a transaction.
-    turn: Mutex<u64>,
+    turn: Mutex<Count>,
     side: Mutex<Option<SideFile>>,
 }
 
 struct Current {
     state: State,
-    /// A failed transaction turned out to be durable, and is not shown yet. The previous snapshot's pages must stay
-    /// until it is.
-    unshown: bool,
-    /// Pins the pages of the snapshot that is read through an older handle.
-    pin: Option<Arc<Tables>>,
-    /// The failed handles whose pages are pinned.
-    retired: Vec<Weak<Handle>>,
-    /// The handles that were replaced without a failure. Their pins last only until the next failure.
-    replaced: Vec<Weak<Handle>>,
+    readers: Readers,
+}
+
+/// Counts the durable transactions.
+struct Count {
+    /// It wraps, because a damaged file may hold any number.
+    all: u64,
+    /// The latest ones that changed only the host table.
+    since_commit: u64,
+}
+
+impl Count {
+    fn add(&mut self, is_commit: bool) {
+        self.all = self.all.wrapping_add(1);
+        self.since_commit = if is_commit { 0 } else { self.since_commit + 1 };
+    }
+
+    /// Returns whether a snapshot lacks a commit. Otherwise its tables have the same pages as the newest ones.
+    fn is_stale(&self, tables: &Tables) -> bool {
+        tables.transactions().is_none_or(|count| self.all.wrapping_sub(count) > self.since_commit)
+    }
 }
 
 enum State {
@@ -146,9 +156,8 @@ impl Shared {
             opening = opening.lazily();
         }
         let handle = Arc::new(opening.finish(place)?);
-        let (unshown, pin, retired, replaced) = Default::default();
-        let current = Current { state: State::Ready(handle), unshown, pin, retired, replaced };
-        let (current, turn) = (Mutex::new(current), Mutex::new(count));
+        let current = Mutex::new(Current { state: State::Ready(handle), readers: Readers::default() });
+        let turn = Mutex::new(Count { all: count, since_commit: 0 });
         let (options, place, growth) = (options.clone(), place.to_owned(), Growth::since(opened_bytes));
         Ok(Arc::new(Self { disk, options, place, was_closed, growth, current, turn, side: Mutex::default() }))
     }
@@ -169,11 +178,17 @@ impl Shared {
         }
     }
 
-    /// Returns the current database, and its tables as of the newest transaction.
-    pub(super) fn newest(&self) -> Result<(Arc<Handle>, Arc<Tables>), StoreError> {
+    /// Returns the current database and its newest snapshot, which the host reads from now on.
+    pub(super) fn show(&self) -> Result<(Arc<Handle>, Arc<Tables>), StoreError> {
         let look = || {
             let handle = self.ready()?;
             let tables = handle.tables()?;
+            let mut current = lock(&self.current);
+            // A handle that fails after this check is retired after this call, and so keeps its snapshot.
+            handle.check()?;
+            let retired = current.readers.show(Arc::downgrade(&tables));
+            drop(current);
+            drop(retired);
             Ok((handle, tables))
         };
         look().or_else(|_: StoreError| {
@@ -183,23 +198,11 @@ impl Shared {
         })
     }
 
-    /// Releases the retired handles after the snapshot has moved to the current database.
-    pub(super) fn shown(&self) {
-        let mut current = lock(&self.current);
-        current.unshown = false;
-        let retired: Vec<_> = current.retired.drain(..).filter_map(|handle| handle.upgrade()).collect();
-        // Clones of older snapshots may still use them, and would read pages that the next transactions overwrite.
-        retired.iter().for_each(|handle| handle.give_up());
-        current.pin = None;
-        drop(current);
-        // Dropping the last reference closes a database, which is slow. Do it outside the lock.
-        drop(retired);
-    }
-
     /// Waits for a running transaction, then marks the store as closed.
     pub(super) fn close(&self) -> Option<Arc<Handle>> {
         let _turn = lock(&self.turn);
-        self.shown();
+        let retired = lock(&self.current).readers.show(Weak::new());
+        drop(retired);
         match self.set(State::Dead(closed())) {
             State::Ready(handle) => Some(handle),
             State::Broken(_) | State::Dead(_) => None,
@@ -212,22 +215,19 @@ impl Shared {
 
     fn transact(&self, commit: &Commit, host: &[HostChange]) -> Result<Merged, StoreError> {
         let mut count = lock(&self.turn);
-        if lock(&self.current).unshown {
-            return Err(StoreError::Io("the last commit is not shown yet; show it first".into()));
-        }
-        self.round_up(*count);
-        let handle = self.recovered(*count)?;
-        let (mut merged, next) = (Merged::default(), count.wrapping_add(1));
-        match handle.write(next, commit, host, &mut merged) {
-            Ok(()) => *count = next,
+        let is_commit = !commit.changes.is_empty() || commit.merge.is_some();
+        self.round_up(&count);
+        let handle = self.recovered(&mut count)?;
+        lock(&self.current).readers.before_write(is_commit)?;
+        let mut merged = Merged::default();
+        match handle.write(count.all.wrapping_add(1), commit, host, &mut merged) {
+            Ok(()) => count.add(is_commit),
             Err(error) => {
                 self.retire(handle, &error);
                 // If reopening fails too, report the original error.
-                let is_there = self.reopen(*count, true).map_err(|_| error.clone())?;
-                if !is_there {
+                if self.reopen(&mut count, Some(is_commit)) != Ok(true) {
                     return Err(error);
                 }
-                *count = next;
             }
         }
         Ok(merged)
@@ -235,14 +235,16 @@ impl Shared {
 
     /// Extends a growing file, and opens it again, because redb reads the length only at an opening. If that fails, the
     /// store goes on with the old database, or recovers as after a failed transaction.
-    fn round_up(&self, count: u64) -> Option<()> {
+    fn round_up(&self, count: &Count) -> Option<()> {
         let old = self.ready().ok()?;
-        self.disk.extend_to(self.growth.next_length(&self.disk, || old.can_hand_over(count))?).ok()?;
+        // The new database could not pin a stale snapshot.
+        let can_reopen = || old.check().is_ok() && old.snapshots(|tables| count.is_stale(tables)).is_empty();
+        self.disk.extend_to(self.growth.next_length(&self.disk, can_reopen)?).ok()?;
         let opening = open::look_again(&self.disk, &self.options, &self.place).ok()?;
         old.hand_over(&opening.tables().ok()?);
         match opening.finish(&self.place) {
             Ok(new) => {
-                lock(&self.current).replaced.push(Arc::downgrade(&old));
+                lock(&self.current).readers.add_replaced(&old);
                 drop(self.set(State::Ready(Arc::new(new))));
             }
             Err(error) => self.retire(old, &error.into()),
@@ -253,33 +255,29 @@ impl Shared {
     /// Makes the current handle read-only after a failure. It stays readable until the snapshot advances.
     fn retire(&self, handle: Arc<Handle>, error: &StoreError) {
         handle.retire(error.clone());
-        let mut current = lock(&self.current);
-        let Current { retired, replaced, .. } = &mut *current;
-        retired.append(replaced);
-        retired.retain(|handle| handle.strong_count() > 0);
-        retired.push(Arc::downgrade(&handle));
-        drop(current);
+        lock(&self.current).readers.add_retired(&handle);
         // Dropping a database closes it, which is slow. Do it outside the lock.
         drop((handle, self.set(State::Broken(error.clone()))));
     }
 
     /// Returns the database, and reopens it first if needed.
-    fn recovered(&self, count: u64) -> Result<Arc<Handle>, StoreError> {
+    fn recovered(&self, count: &mut Count) -> Result<Arc<Handle>, StoreError> {
         let is_broken = matches!(lock(&self.current).state, State::Broken(_));
         if is_broken {
-            self.reopen(count, false)?;
+            self.reopen(count, None)?;
         }
         self.ready()
     }
 
-    /// Reopens the file, and returns whether transaction `count + 1` is in it. Without `may_be`, finding that
-    /// transaction is an error, because it was already reported as failed.
-    fn reopen(&self, count: u64, may_be: bool) -> Result<bool, StoreError> {
+    /// Reopens the file, and returns whether it holds the transaction that has just failed. `failed` says whether that
+    /// was a commit. Without it, finding one more transaction is an error, because it was already reported as failed.
+    fn reopen(&self, count: &mut Count, failed: Option<bool>) -> Result<bool, StoreError> {
         let opening = open::look(&self.disk, &self.options, &self.place)?;
-        let found = opening.count();
-        if found != count && !(may_be && found == count.wrapping_add(1)) {
+        let (found, reported) = (opening.count(), count.all);
+        let stored = failed.filter(|_| found == reported.wrapping_add(1));
+        if found != reported && stored.is_none() {
             // Nothing was written to the file, so the snapshot stays readable.
-            let words = format!("it holds {found} transactions and {count} were reported: open it again");
+            let words = format!("it holds {found} transactions and {reported} were reported: open it again");
             let error = StoreError::Io(words);
             drop(self.set(State::Dead(error.clone())));
             return Err(error);
@@ -287,11 +285,15 @@ impl Shared {
         // Pin before any write: if this handle fails now, closing it must not overwrite pages that are being read.
         let pin = opening.tables()?;
         let handle = Arc::new(opening.finish(&self.place)?);
+        if let Some(is_commit) = stored {
+            count.add(is_commit);
+        }
+        let retired = lock(&self.current).readers.retired();
+        let stale = retired.iter().flat_map(|old| old.snapshots(|tables| count.is_stale(tables))).collect();
         let mut current = lock(&self.current);
+        current.readers.set_pin(pin, stale);
         current.state = State::Ready(handle);
-        current.pin = Some(pin);
-        current.unshown = found != count;
-        Ok(current.unshown)
+        Ok(stored.is_some())
     }
 }
 

@@ -11,6 +11,7 @@ mod files;
 mod length;
 mod packs;
 mod random;
+mod readers;
 mod record;
 mod script;
 mod side;
