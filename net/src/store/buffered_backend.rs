@@ -32,7 +32,7 @@ use super::error::io_error;
 const BLOCK_BYTES: u64 = 4096;
 /// The error for a read of a snapshot that was invalidated.
 pub(super) const GIVEN_UP: &str =
-    "the file was reopened during this read, because a commit failed: read again";
+    "the file was reopened during this read, because a write failed: read again";
 
 /// The buffering backend. Clones share their state: redb holds one, and the store another.
 #[derive(Clone)]

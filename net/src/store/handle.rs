@@ -30,7 +30,7 @@ pub(super) struct Tables {
     store: ReadOnlyTable<Bytes, Bytes>,
     /// The same snapshot in the database that has replaced this one. While it lives, that database reuses no page of it.
     pin: OnceLock<Arc<Self>>,
-    /// Its pages may have been overwritten, although other snapshots of its handle are intact.
+    /// Whether this snapshot's pages may have been overwritten. Other snapshots of its handle can still be intact.
     is_given_up: AtomicBool,
 }
 

@@ -100,7 +100,8 @@ impl Default for OpenOptions {
 /// A read snapshot of a store on disk.
 ///
 /// A clone stays at the snapshot from which it was cloned. After a failed write, a clone may be
-/// [invalidated](Self::is_given_up), and its reads fail. So may a store that is not shown between two commits.
+/// [invalidated](Self::is_given_up), and its reads fail. That can also happen to the store itself, if the host
+/// commits twice without calling [`Self::show`] in between. The next `show` makes it readable again.
 #[derive(Clone)]
 pub struct RedbStore {
     // Fields are dropped in order, and the tables must be dropped before their handle.
@@ -177,7 +178,7 @@ impl RedbStore {
     }
 
     /// Returns whether this clone is no longer readable, because its pages may have been overwritten after a failed
-    /// commit.
+    /// write.
     pub fn is_given_up(&self) -> bool {
         self.handle.is_given_up() || self.tables.is_given_up()
     }

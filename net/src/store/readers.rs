@@ -44,7 +44,8 @@ impl Readers {
 
     /// Gives up the stale snapshots, because a write will reuse their pages.
     ///
-    /// A write of host values can come between a commit and its `show`. It is then refused, so that the host's reads go on.
+    /// Refuses a write of host values if the host's own snapshot is stale. That happens only between a commit and its
+    /// `show`, and the host's reads must go on.
     pub(super) fn before_write(&mut self, is_commit: bool) -> Result<(), StoreError> {
         let is_shown = |tables: &Weak<Tables>| tables.ptr_eq(&self.shown) && tables.strong_count() > 0;
         if !is_commit && self.stale.iter().any(is_shown) {

@@ -6,7 +6,7 @@
 //! store therefore recovers automatically when its disk has room again.
 //!
 //! A growing file is also reopened, to [round up its length](length). That is no failure, so clones stay readable.
-//! [`Readers`] says which snapshots outlive a failure.
+//! [`Readers`] says which snapshots stay readable after a failure.
 
 use std::sync::{Arc, Mutex, Weak};
 
@@ -105,7 +105,7 @@ struct Current {
 struct Count {
     /// It wraps, because a damaged file may hold any number.
     all: u64,
-    /// The latest ones that changed only the host table.
+    /// The transactions since the last commit. They changed only the host table.
     since_commit: u64,
 }
 
@@ -184,7 +184,8 @@ impl Shared {
             let handle = self.ready()?;
             let tables = handle.tables()?;
             let mut current = lock(&self.current);
-            // A handle that fails after this check is retired after this call, and so keeps its snapshot.
+            // `Readers::show` gives up all retired handles, so this one must not be among them.
+            // If it fails after this check, the lock delays its entry in that list.
             handle.check()?;
             let retired = current.readers.show(Arc::downgrade(&tables));
             drop(current);

@@ -124,7 +124,7 @@ fn a_failed_write_of_a_host_value_blocks_no_later_write() {
 }
 
 /// Regression: two writes of host values came between a commit and its `show`, and the first failed. The second one
-/// reused pages that the engine was reading.
+/// could reuse pages that the engine was reading.
 #[test]
 fn a_host_value_waits_for_the_snapshot_that_the_host_reads() {
     let mut host = Host::new();
