@@ -179,8 +179,6 @@ impl Agreement {
         drop(work);
         // An error means that Raft has stopped already.
         let _ = raft.shutdown().await;
-        drop(raft);
-        // A snapshot that is being sent holds the file until its next piece. Nothing is lost by leaving it.
-        let _ = tokio::time::timeout(std::time::Duration::from_secs(5), store.close()).await;
+        store.close().await;
     }
 }

@@ -83,6 +83,12 @@ impl Member {
         }
     }
 
+    /// Waits until Raft has stopped.
+    pub(crate) async fn stopped(&self) {
+        // An error means that Raft's task has ended.
+        let _ = self.raft.metrics().wait_for(|now| now.running_state.is_err()).await;
+    }
+
     pub(crate) fn greeting(&self) -> Greeting {
         Greeting {
             seat: self.seat,

@@ -48,8 +48,17 @@ impl Requests {
     }
 
     async fn of_hub(self, bytes: Vec<u8>) -> Vec<u8> {
+        tokio::select! {
+            biased;
+            answer = self.answer_hub(&bytes) => answer.unwrap_or_default(),
+            // Raft may never answer a message that arrives while it stops.
+            () = self.member.stopped() => Vec::new(),
+        }
+    }
+
+    async fn answer_hub(&self, bytes: &[u8]) -> Option<Vec<u8>> {
         let Member { raft, seat: own, contact, .. } = &*self.member;
-        let answer = match codec::decode(&bytes) {
+        match codec::decode(bytes) {
             Ok(Message::Hello) => Some(codec::encode(&self.member.greeting())),
             Ok(Message::Vote(seat, request)) if seat == *own => {
                 raft.vote(request).await.ok().map(|it| codec::encode(&it))
@@ -71,8 +80,7 @@ impl Requests {
                 }
             }
             _ => None,
-        };
-        answer.unwrap_or_default()
+        }
     }
 
     async fn of_follower(self, bytes: Vec<u8>) -> Vec<u8> {

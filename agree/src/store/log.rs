@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{Entry, LogId, LogState, RaftLogReader, StorageError, Vote};
-use redb::{ReadableDatabase as _, ReadableTable as _, WriteTransaction};
+use redb::{ReadableTable as _, WriteTransaction};
 use rejoin::core::codec;
 
 use super::{FACTS, Failure, LOG, Store, failed, put};
@@ -22,7 +22,7 @@ type Stored<T> = Result<T, StorageError<Seat>>;
 impl Store {
     fn entries(&self, range: impl RangeBounds<u64>, most_bytes: usize) -> Result<Vec<Entry<Types>>, Failure> {
         let (mut entries, mut bytes) = (Vec::new(), 0);
-        for row in self.database.begin_read()?.open_table(LOG)?.range(range)? {
+        for row in self.begin_read()?.open_table(LOG)?.range(range)? {
             let (_, entry) = row?;
             entries.push(codec::decode(entry.value())?);
             bytes += entry.value().len();
@@ -35,7 +35,7 @@ impl Store {
 
     fn log_state(&self) -> Result<LogState<Types>, Failure> {
         let last_purged_log_id = self.read(FACTS, "purged")?;
-        let log = self.database.begin_read()?.open_table(LOG)?;
+        let log = self.begin_read()?.open_table(LOG)?;
         let last = log.last()?.map(|(_, entry)| codec::decode::<Entry<Types>>(entry.value())).transpose()?;
         Ok(LogState {
             last_purged_log_id,

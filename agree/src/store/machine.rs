@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use openraft::storage::RaftStateMachine;
 use openraft::{Entry, EntryPayload, LogId, RaftSnapshotBuilder, Snapshot, StorageError};
-use redb::{ReadableDatabase as _, ReadableTable as _};
+use redb::ReadableTable as _;
 use rejoin::claims::wire::Reply;
 use rejoin::core::codec;
 
@@ -68,7 +68,7 @@ impl Machine {
 
 impl Store {
     fn snapshot(&self) -> Result<Option<(About, Vec<u8>)>, Failure> {
-        let table = self.database.begin_read()?.open_table(SNAPSHOT)?;
+        let table = self.begin_read()?.open_table(SNAPSHOT)?;
         let Some((about, claims)) = table.get("about")?.zip(table.get("claims")?) else { return Ok(None) };
         Ok(Some((codec::decode(about.value())?, claims.value().to_vec())))
     }

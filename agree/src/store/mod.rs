@@ -13,10 +13,12 @@ mod machine;
 
 use std::fs::File;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError, RwLock};
 
 use openraft::{AnyError, LogId, SnapshotMeta, StorageError, StorageIOError};
-use redb::{Database, ReadableDatabase as _, StorageBackend, TableDefinition, WriteTransaction};
+use redb::{
+    Database, ReadTransaction, ReadableDatabase as _, StorageBackend, TableDefinition, WriteTransaction,
+};
 use rejoin::PeerId;
 use rejoin::claims::wire::Id;
 use rejoin::core::codec;
@@ -45,7 +47,8 @@ type About = SnapshotMeta<Seat, Hub>;
 /// The file. Cheap to clone.
 #[derive(Clone)]
 pub struct Store {
-    database: Arc<Database>,
+    /// `None` once the file is closed.
+    database: Arc<RwLock<Option<Database>>>,
     seat: Seat,
     /// The last entry that the stored snapshot covers.
     covered: watch::Sender<Option<LogId<Seat>>>,
@@ -72,8 +75,9 @@ impl Store {
     fn on(mut database: Database, owner: PeerId) -> Result<Self, Failure> {
         // A hub that voted with a damaged log could lose claims for all.
         database.check_integrity()?;
-        let mut store = Self { database: Arc::new(database), seat: 0, covered: watch::Sender::new(None) };
-        if store.database.begin_read()?.list_tables()?.next().is_none() {
+        let database = Arc::new(RwLock::new(Some(database)));
+        let mut store = Self { database, seat: 0, covered: watch::Sender::new(None) };
+        if store.begin_read()?.list_tables()?.next().is_none() {
             let seat = Seat::from_le_bytes(random().map_err(|error| error.to_string())?);
             store.write(|tx| {
                 drop((tx.open_table(LOG)?, tx.open_table(SNAPSHOT)?));
@@ -103,22 +107,33 @@ impl Store {
         self.seat
     }
 
-    /// Waits until all clones are gone, and closes the file.
-    pub(crate) async fn close(self) {
-        while Arc::strong_count(&self.database) > 1 {
-            tokio::time::sleep(std::time::Duration::from_millis(5)).await;
-        }
+    /// Waits for a running write, and closes the file. Reads and writes of clones then fail.
+    pub async fn close(self) {
+        let close = move || *self.database.write().unwrap_or_else(PoisonError::into_inner) = None;
+        // If closing panics, the next opening repairs the file.
+        let _ = tokio::task::spawn_blocking(close).await;
+    }
+
+    /// Keeps the file open during `work`.
+    fn using<T>(&self, work: impl FnOnce(&Database) -> Result<T, Failure>) -> Result<T, Failure> {
+        work(self.database.read().unwrap_or_else(PoisonError::into_inner).as_ref().ok_or("it is closed")?)
+    }
+
+    fn begin_read(&self) -> Result<ReadTransaction, Failure> {
+        self.using(|database| Ok(database.begin_read()?))
     }
 
     fn read<T: Serialize + DeserializeOwned>(&self, table: Named, name: &str) -> Result<Option<T>, Failure> {
-        let found = self.database.begin_read()?.open_table(table)?.get(name)?;
+        let found = self.begin_read()?.open_table(table)?.get(name)?;
         Ok(found.map(|bytes| codec::decode(bytes.value())).transpose()?)
     }
 
     fn write(&self, change: impl FnOnce(&WriteTransaction) -> Result<(), Failure>) -> Result<(), Failure> {
-        let tx = self.database.begin_write()?;
-        change(&tx)?;
-        Ok(tx.commit()?)
+        self.using(|database| {
+            let tx = database.begin_write()?;
+            change(&tx)?;
+            Ok(tx.commit()?)
+        })
     }
 
     /// Runs work that waits for the disk on a blocking thread.

@@ -1,5 +1,6 @@
 //! The table of claims, the file under power cuts, and groups in one process. `cli/tests/lab` has groups of processes.
 
+mod closing;
 #[expect(dead_code, reason = "the tests of rejoin-net use the rest")]
 #[path = "../../../net/tests/store/disk.rs"]
 mod disk;
