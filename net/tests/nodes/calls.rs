@@ -1,7 +1,7 @@
 //! Requests and answers of further protocols.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
 
 use libp2p::identity::Keypair;
@@ -68,6 +68,28 @@ async fn a_refused_call_says_why_and_runs_no_handler() {
     let _serving = serve(false);
     assert_eq!(call(&vec![0; 100_000]).await, Err(CallError::Denied));
     assert_eq!(runs.load(Ordering::SeqCst), 2);
+}
+
+/// Regression: while one request was being read, which may take a minute, a dropped handler still took new ones.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dropped_handler_answers_only_the_requests_that_have_begun() {
+    let (hub, address, device) = pair().await;
+    let (local, begun) = (hub.local(), Arc::new(tokio::sync::Notify::new()));
+    let (release, released) = mpsc::sync_channel(1);
+    let (has_begun, released) = (begun.clone(), Mutex::new(released));
+    let admits = move |peer: &_| {
+        has_begun.notify_one();
+        *peer == local || tokio::task::block_in_place(|| released.lock().unwrap().recv().is_ok())
+    };
+    let serving = hub.serve(ECHO, admits, |_, request| async move { request });
+    let (early, late) = tokio::join!(device.call_at(&address, ECHO, b"early", PATIENCE), async {
+        begun.notified().await;
+        drop(serving);
+        let late = hub.call(local, ECHO, b"late", PATIENCE).await;
+        release.send(()).unwrap();
+        late
+    });
+    assert_eq!((early, late), (Ok(b"early".to_vec()), Err(CallError::NotServed)));
 }
 
 #[tokio::test]

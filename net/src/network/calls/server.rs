@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, Weak};
 use std::time::Duration;
 
@@ -32,11 +33,19 @@ struct Service {
     answer: Answers,
     /// Each stream holds a clone.
     streams: Arc<()>,
+    /// A request that is still being read keeps the service alive after its [`Serving`] was dropped.
+    has_ended: AtomicBool,
 }
 
 /// A protocol is served while this value lives. Requests that have begun are still answered.
 #[must_use = "the protocol is served until this is dropped"]
 pub struct Serving(Arc<Service>);
+
+impl Drop for Serving {
+    fn drop(&mut self) {
+        self.0.has_ended.store(true, Ordering::Release);
+    }
+}
 
 impl std::fmt::Debug for Serving {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -53,13 +62,15 @@ pub(crate) struct Server {
 
 impl Server {
     pub(super) fn add(&self, protocol: Protocol, admits: Admits, answer: Answers) -> Serving {
-        let service = Arc::new(Service { protocol, admits, answer, streams: Arc::default() });
+        let (streams, has_ended) = Default::default();
+        let service = Arc::new(Service { protocol, admits, answer, streams, has_ended });
         lock(&self.services).insert(protocol.name.as_bytes(), Arc::downgrade(&service));
         Serving(service)
     }
 
     fn find(&self, name: &[u8]) -> Option<Arc<Service>> {
-        lock(&self.services).get(name).and_then(Weak::upgrade)
+        let service = lock(&self.services).get(name).and_then(Weak::upgrade);
+        service.filter(|service| !service.has_ended.load(Ordering::Acquire))
     }
 
     /// Begins to answer a request of this node itself.
