@@ -276,6 +276,9 @@ fn index(position: u64) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Barrier;
+    use std::time::Duration;
+
     use redb::backends::InMemoryBackend;
     use rejoin_testkit::properties;
 
@@ -310,8 +313,59 @@ mod tests {
         bytes
     }
 
+    /// An empty file. A sync meets the barrier when it begins, and again before it ends.
+    #[derive(Debug)]
+    struct SlowFile(Arc<Barrier>);
+
+    impl StorageBackend for SlowFile {
+        fn len(&self) -> io::Result<u64> {
+            Ok(0)
+        }
+
+        fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
+            Err(ErrorKind::UnexpectedEof.into())
+        }
+
+        fn set_len(&self, _: u64) -> io::Result<()> {
+            Err(ErrorKind::Unsupported.into())
+        }
+
+        fn sync_data(&self) -> io::Result<()> {
+            self.0.wait();
+            self.0.wait();
+            Ok(())
+        }
+
+        fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
+            Err(ErrorKind::Unsupported.into())
+        }
+    }
+
+    #[test]
+    fn failing_waits_for_a_running_change() {
+        let barrier = Arc::new(Barrier::new(2));
+        let disk = Disk::claim(SlowFile(barrier.clone())).expect("no locks").expect("not in use");
+        let backend = BufferedBackend::buffering(&disk).expect("it has a length");
+        backend.defer();
+        backend.write_through().expect("nothing to replay");
+        let has_waited = std::thread::scope(|scope| {
+            scope.spawn(|| backend.sync_data().expect("it succeeds"));
+            barrier.wait();
+            let failing = scope.spawn(|| backend.fail(StoreError::Io("planted".into())));
+            while backend.failure().is_none() {
+                std::thread::yield_now();
+            }
+            #[expect(clippy::disallowed_methods, reason = "it shows that `fail` does not return")]
+            std::thread::sleep(Duration::from_millis(100));
+            let has_waited = !failing.is_finished();
+            barrier.wait();
+            has_waited
+        });
+        assert!(has_waited);
+    }
+
     properties! {
-        fn a_shut_gate_reads_its_buffered_writes_and_replays_them_on_open(
+        fn buffered_writes_are_read_back_and_replayed(
             before: Vec<(bool, u16, u8)>, after: Vec<(bool, u16, u8)>
         ) -> bool {
             let disk = Disk::claim(InMemoryBackend::new()).expect("no locks").expect("not in use");
