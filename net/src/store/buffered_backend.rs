@@ -313,7 +313,7 @@ mod tests {
         bytes
     }
 
-    /// An empty file. A sync meets the barrier when it begins, and again before it ends.
+    /// An empty file. A sync waits at the barrier twice: when it begins, and before it ends.
     #[derive(Debug)]
     struct SlowFile(Arc<Barrier>);
 

@@ -33,7 +33,7 @@ struct Service {
     answer: Answers,
     /// Each stream holds a clone.
     streams: Arc<()>,
-    /// A request that is still being read keeps the service alive after its [`Serving`] was dropped.
+    /// Whether its [`Serving`] was dropped. A request that is still being read keeps the service alive after that.
     has_ended: AtomicBool,
 }
 
