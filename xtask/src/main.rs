@@ -58,8 +58,9 @@ Pack
     dist                the crates, the npm packages and an archive of the command, into target/dist
 
 Run for long
-    soak [--hours N]    every case that the tests only sample. With --hours, then new schedules, seeds, power cuts,
-                        flipped bits and fuzzing for N hours, summed in soak-report.md
+    soak                every case that the tests only sample
+    soak --hours N      new schedules, seeds, power cuts, flipped bits and fuzzing for N hours, summed in
+                        soak-report.md; needs nightly Rust and cargo-fuzz
     stall MINUTES [NAME]
                         find races: repeat the tests of real nodes while their threads sleep at random; needs Linux
     sim -- ARGS         the optimised simulator, for example: sim -- run --schedules 1000
@@ -128,7 +129,7 @@ fn main() -> ExitCode {
             None => usage("`fuzz` takes --seconds N and the name of a target"),
         },
         ["soak", "--hours", hours] => match hours.parse() {
-            Ok(hours) => with_cache(|top| soak::run(top, hours)),
+            Ok(hours) => with_cache(|top| soak::random_cases(top, hours)),
             Err(_) => usage("`soak` takes --hours and a number"),
         },
         ["bench", rest @ ..] => match bench::Bench::parse(rest) {

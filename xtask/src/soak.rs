@@ -1,4 +1,4 @@
-//! The soak test: runs the sampled tests in full, then random cases for a given time.
+//! The two soak tests: the sampled tests in full, and random cases for a given time.
 //!
 //! Each turn takes a few minutes and uses new seeds. It runs simulated schedules, networks with the last release, property tests,
 //! power cuts, bit flips and one fuzz target.
@@ -39,16 +39,11 @@ fn all_failures(results: impl IntoIterator<Item = Result<(), String>>) -> Result
     if failures.is_empty() { Ok(()) } else { Err(failures.join("\n")) }
 }
 
-/// Runs all sampled cases, and then random ones for some hours.
-pub(crate) fn run(top: &Path, hours: f64) -> Result<(), String> {
+/// Runs turns of random cases until the time is up, and writes the report after each.
+pub(crate) fn random_cases(top: &Path, hours: f64) -> Result<(), String> {
     let time = Duration::try_from_secs_f64(hours * 3600.0).map_err(|_| format!("{hours} is no time"))?;
     let targets = fuzz::targets(top)?;
     fuzz::build(top)?;
-    all_failures([all_cases(top), turns(top, &targets, time)])
-}
-
-/// Runs turns until the time is up, and writes the report after each.
-fn turns(top: &Path, targets: &[String], time: Duration) -> Result<(), String> {
     let begin = Instant::now();
     let mut board = Board::new(commit(top)?, word(top, "date -u +%Y-%m-%d")?);
     for turn in 0_usize.. {
