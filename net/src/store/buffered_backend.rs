@@ -352,12 +352,13 @@ mod tests {
             scope.spawn(|| backend.sync_data().expect("it succeeds"));
             barrier.wait();
             let failing = scope.spawn(|| backend.fail(StoreError::Io("planted".into())));
-            while backend.failure().is_none() {
+            let end = std::time::Instant::now() + Duration::from_secs(60);
+            while backend.failure().is_none() && std::time::Instant::now() < end {
                 std::thread::yield_now();
             }
             #[expect(clippy::disallowed_methods, reason = "it shows that `fail` does not return")]
             std::thread::sleep(Duration::from_millis(100));
-            let has_waited = !failing.is_finished();
+            let has_waited = backend.failure().is_some() && !failing.is_finished();
             barrier.wait();
             has_waited
         });

@@ -183,20 +183,25 @@ impl Shared {
         let look = || {
             let handle = self.ready()?;
             let tables = handle.tables()?;
-            let mut current = lock(&self.current);
-            // `Readers::show` gives up all retired handles, so this one must not be among them.
-            // If it fails after this check, the lock delays its entry in that list.
-            handle.check()?;
-            let retired = current.readers.show(Arc::downgrade(&tables));
-            drop(current);
-            drop(retired);
-            Ok((handle, tables))
+            self.mark_shown(&handle, &tables).map(|()| (handle, tables))
         };
         look().or_else(|_: StoreError| {
             // A transaction may just have failed. Wait for its turn, which includes reopening the file.
             let _turn = lock(&self.turn);
             look()
         })
+    }
+
+    /// Fails if the handle has failed since the snapshot was taken.
+    fn mark_shown(&self, handle: &Handle, tables: &Arc<Tables>) -> Result<(), StoreError> {
+        let mut current = lock(&self.current);
+        // `Readers::show` gives up all retired handles, so this one must not be among them.
+        // If it fails after this check, the lock delays its entry in that list.
+        handle.check()?;
+        let retired = current.readers.show(Arc::downgrade(tables));
+        drop(current);
+        drop(retired);
+        Ok(())
     }
 
     /// Waits for a running transaction, then marks the store as closed.
@@ -305,5 +310,26 @@ impl From<OpenError> for StoreError {
             OpenError::Damaged { why, .. } => Self::Damaged(why),
             error => Self::Io(error.to_string()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redb::backends::InMemoryBackend;
+
+    use super::super::RedbStore;
+    use super::*;
+
+    /// Regression: a write failed just after `show` had taken its snapshot. `show` then gave up that snapshot's handle.
+    #[test]
+    fn a_snapshot_is_not_shown_after_its_handle_has_failed() {
+        let opened = RedbStore::open_with_backend(InMemoryBackend::new(), &OpenOptions::default());
+        let (_store, Writer { shared }) = opened.expect("it is new");
+        let handle = shared.ready().expect("it is open");
+        let tables = handle.tables().expect("it has not failed");
+        let error = StoreError::Io("planted".into());
+        shared.retire(Arc::clone(&handle), &error);
+        assert_eq!(shared.mark_shown(&handle, &tables), Err(error));
+        assert!(!handle.is_given_up());
     }
 }
