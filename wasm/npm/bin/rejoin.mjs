@@ -9,7 +9,7 @@ function program() {
   try {
     return createRequire(import.meta.url).resolve(`${platform}/rejoin`);
   } catch {
-    console.error(`rejoin: the command is in the package ${platform}, which is not installed here; in a clone of the repository, cargo install --path cli builds it`);
+    console.error(`rejoin: the command is in the package ${platform}, which is not installed here; in a clone of the repository, cargo install --locked --path cli builds it`);
     process.exit(1);
   }
 }
