@@ -51,7 +51,7 @@ impl Requests {
         tokio::select! {
             biased;
             answer = self.answer_hub(&bytes) => answer.unwrap_or_default(),
-            // Raft may never answer a message that arrives while it stops.
+            // A message that is sent while Raft stops can stay in its channel, and is then never answered.
             () = self.member.stopped() => Vec::new(),
         }
     }

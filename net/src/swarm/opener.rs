@@ -8,7 +8,7 @@ use libp2p::PeerId;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::streams::{Open, Purpose};
-use crate::host::{spawn, timeout};
+use crate::host::{ask, spawn, timeout};
 #[cfg(not(target_family = "wasm"))]
 use crate::network::calls::{Caller, Calls};
 use crate::network::{CONNECTION_CLOSED, Opener, Stream};
@@ -41,10 +41,7 @@ pub(super) fn calls(requests: Requests) -> Calls {
 }
 
 async fn request(requests: Requests, peer: PeerId, purpose: Purpose) -> Result<Stream, String> {
-    let (answer, stream) = oneshot::channel();
-    // If the task has ended, the answer is dropped with the request.
-    let _ = requests.send((peer, Open { purpose, answer })).await;
-    stream.await.map_err(|_| CONNECTION_CLOSED)?
+    ask(&requests, |answer| (peer, Open { purpose, answer })).await.ok_or(CONNECTION_CLOSED)?
 }
 
 async fn open(requests: Requests, peer: PeerId, pace: Arc<Semaphore>) -> Result<Stream, String> {
@@ -57,4 +54,20 @@ async fn open(requests: Requests, peer: PeerId, pace: Arc<Semaphore>) -> Result<
         drop(permit);
     });
     Ok(stream)
+}
+
+#[cfg(all(test, not(target_family = "wasm")))]
+mod tests {
+    use super::*;
+
+    /// Regression: a request that is sent while the network ends can stay in the channel. Its caller then waited for ever.
+    #[tokio::test(start_paused = true)]
+    async fn opening_fails_if_the_network_ends_without_dropping_the_request() {
+        let (requests, mut opens) = mpsc::channel(1);
+        let opening = tokio::spawn(new(requests)(PeerId::random()));
+        let _unanswered = opens.recv().await.expect("a request");
+        drop(opens);
+        let opened = timeout(Duration::from_secs(60), opening).await.expect("it ends").expect("no panic");
+        assert_eq!(opened.err().as_deref(), Some(CONNECTION_CLOSED));
+    }
 }
