@@ -9,7 +9,7 @@ use rejoin_core::clock::Frontier;
 use rejoin_net::replica::{Replica, Written};
 
 use crate::quorum::confirmed_by;
-use crate::{Quorum, Result};
+use crate::{Error, Quorum, Result};
 
 /// A write that is already visible to reads on this device. Choose how long to wait for it:
 ///
@@ -83,15 +83,17 @@ impl<T> Commit<T> {
         let (token, mut held) = (written.token(), Vec::new());
         written.saved().await?;
         for dot in token.dots() {
-            held.push(self.replica.held(dot, others).await?);
+            held.push(
+                self.replica.held(dot, others).await.map_err(|lost| Error::of_wait(lost, &self.replica))?,
+            );
         }
         Ok(Some(Frontier::from_dots(held).into()))
     }
 
     /// Waits until this device and `others` directly connected devices have stored the change.
     ///
-    /// After `within`, it fails with [`Error::NotConfirmed`](crate::Error::NotConfirmed), which reports how many
-    /// devices have the change. The change is kept and continues to sync.
+    /// After `within`, it fails with [`Error::NotConfirmed`], which reports how many devices have the change. The
+    /// change is kept and continues to sync. Closing the node ends the wait early, with the same error.
     pub async fn confirmed(self, others: usize, within: Duration) -> Result<T> {
         self.confirmed_by(Quorum::Others(others), within).await
     }

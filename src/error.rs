@@ -18,7 +18,7 @@ use rejoin_net::PeerId;
 use rejoin_net::backup::BackupError;
 use rejoin_net::keys::KeyError;
 use rejoin_net::network::NetworkError;
-use rejoin_net::replica::{CLOSED, Lost, Missing};
+use rejoin_net::replica::{CLOSED, Lost, Missing, Replica};
 #[cfg(not(target_family = "wasm"))]
 use rejoin_net::store::{LockError, OpenError as FileError};
 use thiserror::Error;
@@ -356,7 +356,13 @@ impl Error {
         Self::Store(StoreError::Io(CLOSED.into()))
     }
 
-    /// Returns whether the call came after [`Node::close`](crate::Node::close).
+    /// Converts the failure of a wait. Closing saves all changes first, so it loses none if the replica has storage.
+    pub(crate) fn of_wait(lost: Lost, replica: &Replica) -> Self {
+        let error = Self::Lost(lost);
+        if error.is_node_closed() && replica.keeps() { Self::node_closed() } else { error }
+    }
+
+    /// Returns whether the call came after [`Node::close`](crate::Node::close), or was ended by it.
     ///
     /// Also true for old handles of a space that was left, purged or forgotten.
     pub fn is_node_closed(&self) -> bool {

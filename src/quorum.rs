@@ -69,10 +69,12 @@ async fn confirm(
     begun: Instant,
 ) -> Result<()> {
     let left = || within.saturating_sub(begun.elapsed());
+    // Closing ends the wait early.
+    let waited = || if replica.author().is_ok() { within } else { begun.elapsed() };
     let (mut named, stores) = match quorum {
         Quorum::Others(others) => {
             let confirmed = replica.confirmed(dot, others, left()).await;
-            return confirmed.map_err(|got| too_few(got, others, within, Vec::new()));
+            return confirmed.map_err(|got| too_few(got, others, waited(), Vec::new()));
         }
         Quorum::Peer(peer) => (vec![peer], 1),
         Quorum::Majority => {
@@ -93,7 +95,7 @@ async fn confirm(
     confirmed.map_err(|got| {
         let holders = replica.holders(dot);
         named.retain(|peer| !holders.contains(peer));
-        too_few(got + own, stores, within, named)
+        too_few(got + own, stores, waited(), named)
     })
 }
 

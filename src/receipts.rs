@@ -47,7 +47,7 @@ impl Space {
     pub async fn read_from(&self, others: usize, within: Duration) -> Result<()> {
         self.check_open()?;
         let read = self.replica().read_from(others, within).await;
-        read.map_err(|got| Error::NotRead { got, wanted: others, after: within })
+        read.map_err(|got| self.closed_or(Error::NotRead { got, wanted: others, after: within }))
     }
 
     /// Waits until `others` directly connected devices have the change of a [token](Commit::token) on disk.

@@ -114,6 +114,11 @@ impl Space {
         self.author().map(drop)
     }
 
+    /// Returns the error of a wait, unless closing has cut that wait short.
+    pub(crate) fn closed_or(&self, error: Error) -> Error {
+        self.check_open().err().unwrap_or(error)
+    }
+
     pub(crate) fn replica(&self) -> &Replica {
         &self.0.replica
     }
@@ -137,7 +142,7 @@ impl Space {
     /// If a [detached](crate::Commit::detach) change could not be saved, this reports the error once.
     pub async fn saved(&self) -> Result<()> {
         let last = self.last()?;
-        Ok(self.0.replica.all_saved(last).await?)
+        self.0.replica.all_saved(last).await.map_err(|lost| Error::of_wait(lost, self.replica()))
     }
 
     /// Returns the newest change of this device, if any.
@@ -153,16 +158,16 @@ impl Space {
     pub async fn held(&self, others: usize) -> Result<()> {
         let last = self.last()?;
         // The next change reuses the dot of a lost one, and peers would then confirm the wrong change.
-        self.0.replica.all_saved(last).await?;
+        self.0.replica.all_saved(last).await.map_err(|lost| Error::of_wait(lost, self.replica()))?;
         if let Some(last) = last {
-            self.0.replica.held(last, others).await?;
+            self.0.replica.held(last, others).await.map_err(|lost| Error::of_wait(lost, self.replica()))?;
         }
         Ok(())
     }
 
     /// Waits until all visible changes, local or remote, are on this device's disk.
     pub async fn settled(&self) -> Result<()> {
-        Ok(self.0.replica.settled().await?)
+        self.0.replica.settled().await.map_err(|lost| Error::of_wait(lost, self.replica()))
     }
 
     /// Lists the objects that have a live row, ordered by path. Reads all rows.

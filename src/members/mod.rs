@@ -120,7 +120,7 @@ impl Space {
     pub async fn let_in(&self, within: Duration) -> Result<Role> {
         self.check_open()?;
         let let_in = self.replica().let_in(within).await;
-        let_in.map_err(|why| Error::NotLetIn { why, after: within })
+        let_in.map_err(|why| self.closed_or(Error::NotLetIn { why, after: within }))
     }
 }
 

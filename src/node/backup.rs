@@ -81,7 +81,7 @@ impl Node {
     ) -> Result<Vec<Saved>> {
         self.check_open()?;
         for space in self.open_spaces() {
-            space.replica().ready_for_backup().await?;
+            space.replica().ready_for_backup().await.map_err(|lost| Error::of_wait(lost, space.replica()))?;
         }
         let (node, path) = (self.for_task(), path.as_ref().to_owned());
         blocking(move || {
@@ -229,7 +229,7 @@ async fn backup(
     mut progress: impl FnMut(Progress) + Send + 'static,
 ) -> Result<Vec<Saved>> {
     for space in spaces {
-        space.replica().ready_for_backup().await?;
+        space.replica().ready_for_backup().await.map_err(|lost| Error::of_wait(lost, space.replica()))?;
     }
     let subjects = spaces.iter().map(subject).collect::<Result<Vec<_>>>()?;
     let path = path.to_owned();

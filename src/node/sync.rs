@@ -37,6 +37,9 @@ impl Node {
             }
             outcome => outcome,
         };
+        if outcome.is_err() {
+            self.check_open()?;
+        }
         outcome.map_err(|why| Error::NotInSync {
             with: format!("{peer} at {address}"),
             why: full().map_or(why, |full| full.to_string()),

@@ -7,6 +7,7 @@ mod bounded;
 mod carried;
 mod causality;
 mod closed;
+mod closing;
 mod consistency;
 #[cfg(feature = "document")]
 mod copies;
