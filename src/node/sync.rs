@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use rejoin_net::host::timeout;
-use rejoin_net::replica::SyncReport;
+use rejoin_net::replica::{CLOSED, SyncReport};
 use rejoin_net::{Multiaddr, PeerId};
 
 use super::Node;
@@ -37,8 +37,9 @@ impl Node {
             }
             outcome => outcome,
         };
-        if outcome.is_err() {
-            self.check_open()?;
+        // A concurrent call may also have closed only this space.
+        if outcome.as_ref().is_err_and(|why| why == CLOSED || self.check_open().is_err()) {
+            return Err(Error::node_closed());
         }
         outcome.map_err(|why| Error::NotInSync {
             with: format!("{peer} at {address}"),

@@ -210,7 +210,7 @@ impl Replica {
         let mut before = self.shared.state().rows_on(|of| *of == peer);
         loop {
             if let Ok(outcome) = timeout(patience, &mut asked).await {
-                return outcome.unwrap_or_else(|| Err("the node is closed".into()));
+                return outcome.unwrap_or_else(|| Err(crate::replica::CLOSED.into()));
             }
             let state = self.shared.state();
             let rows = state.rows_on(|of| *of == peer);
