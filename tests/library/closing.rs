@@ -28,6 +28,13 @@ struct App {
     saved: AtomicI64,
 }
 
+impl App {
+    /// Joins a space that no peer has.
+    async fn unreachable(&self) -> Result<Space> {
+        self.node.join(&Ticket::new(SpaceId([7; 32]), "far", [])).await
+    }
+}
+
 type Call = (&'static str, for<'a> fn(&'a App) -> BoxFuture<'a, Result<()>>);
 
 macro_rules! calls {
@@ -39,14 +46,17 @@ macro_rules! calls {
 const CALLS: &[Call] = calls! { app:
     "write" => app.board.counter("n").add(1).await.map(|_| app.saved.fetch_add(1, Ordering::Relaxed))?,
     "confirmed" => app.board.counter("m").add(1).confirmed(2, LONG).await?,
-    "majority" => app.board.set_voters(&[app.node.id(), PeerId::random()]).confirmed_by(Quorum::Majority, LONG).await?,
+    "majority" => {
+        let voters = [app.node.id(), PeerId::random()];
+        app.board.set_voters(&voters).confirmed_by(Quorum::Majority, LONG).await?
+    },
     "held" => app.board.held(2).await?,
     "held write" => app.board.counter("m").add(1).held(2).await?,
     "saved" => (app.board.counter("m").add(1).detach()?, app.board.saved().await?),
-    "let_in" => app.node.join(&Ticket::new(SpaceId([7; 32]), "far", [])).await?.let_in(LONG).await?,
+    "let_in" => app.unreachable().await?.let_in(LONG).await?,
     "settled" => app.board.settled().await?,
     "read_from" => app.board.read_from(2, LONG).await?,
-    "joined" => app.node.join(&Ticket::new(SpaceId([7; 32]), "far", [])).await?.joined(LONG).await?,
+    "joined" => app.unreachable().await?.joined(LONG).await?,
     "sync" => app.node.sync(&app.board, &app.peer.1).await?,
     "join" => app.node.join(&app.peer.0).await?,
     "pause" => (app.node.pause().await?, app.node.resume().await?),
@@ -65,7 +75,8 @@ const CALLS: &[Call] = calls! { app:
     "backup_all" => app.node.backup_all(app.folder.join("backup"), true, |_| {}).await?,
     "restore" => {
         let (file, new) = (app.folder.join("backup"), app.node.create("new").await?);
-        (app.node.backup_replacing(std::slice::from_ref(&new), &file, |_| {}).await?, app.node.forget(&new, true).await?);
+        app.node.backup_replacing(std::slice::from_ref(&new), &file, |_| {}).await?;
+        app.node.forget(&new, true).await?;
         app.node.forget(&app.node.restore(&file, Restore::default(), |_| {}).await?[0].0, true).await?
     },
 };
