@@ -191,8 +191,9 @@ export class Store implements Home {
   /** A space by its id. */
   space(id: string): raw.Space {
     const space = this.spaces.get(id);
-    if (space === undefined) throw new RejoinError("UNKNOWN_SPACE", "this space is not on this device any more: join it again with a ticket");
-    return space;
+    if (space !== undefined) return space;
+    if (this.#isClosed) throw new RejoinError("CLOSED", "the database is closed");
+    throw new RejoinError("UNKNOWN_SPACE", "this space is not on this device any more: join it again with a ticket");
   }
 
   keeping(space: raw.Space): Keeping {

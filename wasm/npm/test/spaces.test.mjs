@@ -47,6 +47,16 @@ test("a second close waits for the first, whenever it begins", async (t) => {
   assert.ok((await Promise.all(later)).every(Boolean));
 });
 
+// Regression: these calls said that the space was no longer on this device.
+test("a space cannot be renamed, left or deleted after its database is closed", async (t) => {
+  const db = await (await devices(t)).start();
+  const board = await db.create(schema);
+  await db.close();
+  await assert.rejects(db.rename(board, "other"), { code: "CLOSED" });
+  await assert.rejects(db.leave(board), { code: "CLOSED" });
+  await assert.rejects(db.delete(board, { force: true }), { code: "CLOSED" });
+});
+
 test("a closed space says how to invite", async (t) => {
   const board = await (await (await devices(t)).start()).create(schema, { closed: true });
   await assert.rejects(board.$.ticket(), { code: "MEMBERS", message: /members\.invite/ });
