@@ -118,7 +118,12 @@ pub(super) fn read(rows: &Reader<'_, MemoryStore>) -> Result<Vec<String>, ReadEr
     let (mut entries, mut elements, mut lines, mut jobs) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     map().visit(rows, &Keys::All, |key, value| keep(&mut entries, (key, value)))?;
     view!(OrSetView).visit(rows, &Keys::All, |element| keep(&mut elements, element))?;
-    view!(LogView).visit(rows, None, |line| keep(&mut lines, line.value))?;
+    view!(LogView).visit(rows, None, |line| {
+        let line = (line.place, line.value);
+        let is_repeated = super::REPEATS_LOG_ENTRIES && lines.contains(&line);
+        if is_repeated { ControlFlow::Continue(()) } else { keep(&mut lines, line) }
+    })?;
+    let lines: Vec<Value> = lines.into_iter().map(|(_, value)| value).collect();
     view!(QueueView).visit(rows, |job| keep(&mut jobs, (job.value, job.stage)))?;
     let items: Vec<Value> = view!(ListView).items(rows)?.into_iter().map(|item| item.value).collect();
     Ok(vec![

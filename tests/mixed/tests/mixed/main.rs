@@ -30,3 +30,9 @@ fn both_versions_converge() {
     println!("{schedules} schedules: {total:?}");
     assert!(schedules < SCHEDULES || total.values().all(|count| *count > 0), "some cases never occurred");
 }
+
+/// Regression: two replicas wrote one log entry at one place. Only the release shows it twice, and this test called that a fault.
+#[test]
+fn a_log_entry_that_the_release_repeats_is_shown_once() {
+    Network::run(328_223_128_648);
+}

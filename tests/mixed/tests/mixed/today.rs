@@ -18,3 +18,6 @@ use crate::device::Settings;
 fn configure(engine: &mut host::Engine, settings: &Settings) {
     engine.preview_above(settings.preview_above);
 }
+
+/// It shows a log entry once, even if two replicas have written it at one place.
+const REPEATS_LOG_ENTRIES: bool = false;
