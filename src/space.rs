@@ -114,7 +114,7 @@ impl Space {
         self.author().map(drop)
     }
 
-    /// Returns the error of a wait, unless closing has cut that wait short.
+    /// Returns why the space is closed or unusable, and otherwise `error`.
     pub(crate) fn closed_or(&self, error: Error) -> Error {
         self.check_open().err().unwrap_or(error)
     }

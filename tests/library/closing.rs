@@ -106,8 +106,8 @@ async fn race((name, call): Call, peer: (Ticket, Multiaddr), delay: Duration) ->
     reopened.close().await.map(|()| error)
 }
 
-/// Regression: `held` called a saved change lost, so an app would write it again. Other waits reported that their whole
-/// time had passed, and that a retry might succeed.
+/// Regression: `held` reported a saved change as lost, so an app would write it again. Other calls reported that their
+/// time limit had passed, and that a retry might succeed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_running_call_ends_and_says_that_the_node_is_closed() -> Result<()> {
     let mut wrong = Vec::new();
@@ -119,7 +119,7 @@ async fn a_running_call_ends_and_says_that_the_node_is_closed() -> Result<()> {
         for call in CALLS {
             let error = race(*call, (ticket.clone(), peer.addresses()[0].clone()), delay).await?;
             let is_right = match &error {
-                // It tells the app that the change is kept.
+                // This error tells the app that the change is kept.
                 Error::NotConfirmed { after, .. } => *after < LONG,
                 Error::Lost(_) => false,
                 error => error.is_node_closed(),

@@ -1,6 +1,6 @@
 //! The two soak tests: the sampled tests in full, and random cases for a given time.
 //!
-//! Each turn takes a few minutes and uses new seeds. It runs simulated schedules, networks with the last release, property tests,
+//! Random cases run in turns of a few minutes, each with new seeds. A turn runs simulated schedules, networks with the last release, property tests,
 //! power cuts, bit flips and one fuzz target.
 //! The run continues after a finding. The totals go to a report in the checkout; copy its table to docs/testing.md.
 

@@ -192,7 +192,7 @@ impl Shared {
         })
     }
 
-    /// Fails if the handle has failed since the snapshot was taken.
+    /// Records that the host reads this snapshot. Returns an error if its handle has failed since it was taken.
     fn mark_shown(&self, handle: &Handle, tables: &Arc<Tables>) -> Result<(), StoreError> {
         let mut current = lock(&self.current);
         // `Readers::show` gives up all retired handles, so this one must not be among them.

@@ -31,7 +31,7 @@ fn both_versions_converge() {
     assert!(schedules < SCHEDULES || total.values().all(|count| *count > 0), "some cases never occurred");
 }
 
-/// Regression: two replicas wrote one log entry at one place. Only the release shows it twice, and this test called that a fault.
+/// Regression: two replicas wrote one log entry at one place. Only the release shows it twice, and the comparison failed.
 #[test]
 fn a_log_entry_that_the_release_repeats_is_shown_once() {
     Network::run(328_223_128_648);

@@ -16,5 +16,5 @@ use crate::device::Settings;
 /// The release has no settings outside its `Config`.
 fn configure(_: &mut host::Engine, _: &Settings) {}
 
-/// It shows a log entry twice if two replicas have written it at one place.
+/// The release shows a log entry twice if two replicas have written it at one place.
 const REPEATS_LOG_ENTRIES: bool = true;

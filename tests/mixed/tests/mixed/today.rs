@@ -19,5 +19,5 @@ fn configure(engine: &mut host::Engine, settings: &Settings) {
     engine.preview_above(settings.preview_above);
 }
 
-/// It shows a log entry once, even if two replicas have written it at one place.
+/// Today's engine shows a log entry once, even if two replicas have written it at one place.
 const REPEATS_LOG_ENTRIES: bool = false;
