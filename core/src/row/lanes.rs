@@ -8,9 +8,10 @@ use alloc::vec::Vec;
 use core::arch::x86_64::{
     __m256i, _mm256_add_epi32 as add, _mm256_blendv_epi8, _mm256_cmpeq_epi32, _mm256_extract_epi64,
     _mm256_or_si256, _mm256_permute2x128_si256, _mm256_set1_epi32, _mm256_setr_epi32, _mm256_setr_epi64x,
-    _mm256_slli_epi32, _mm256_srli_epi32, _mm256_unpackhi_epi32, _mm256_unpackhi_epi64,
+    _mm256_shuffle_epi8, _mm256_slli_epi32, _mm256_srli_epi32, _mm256_unpackhi_epi32, _mm256_unpackhi_epi64,
     _mm256_unpacklo_epi32, _mm256_unpacklo_epi64, _mm256_xor_si256 as xor,
 };
+use core::hint::black_box;
 
 use crate::id::{ContentHash, cut};
 
@@ -32,6 +33,11 @@ const ORDERS: [[usize; 16]; 7] = {
     }
     orders
 };
+/// The orders of 16 bytes that rotate each word right by 16 bits, and by 8 bits.
+const ROTATIONS: [[u32; 4]; 2] = [
+    [0x0100_0302, 0x0504_0706, 0x0908_0b0a, 0x0d0c_0f0e],
+    [0x0003_0201, 0x0407_0605, 0x080b_0a09, 0x0c0f_0e0d],
+];
 const CHUNK_START: u32 = 1;
 const CHUNK_END_AND_ROOT: u32 = 2 | 8;
 
@@ -139,12 +145,21 @@ fn compress(state: Words, lanes: &[Lane; LANES]) -> Words {
         words[8 + at] = all(IV[at]);
     }
     (words[14], words[15]) = (vector(lengths), vector(flags));
-    // Unrolled, so that each word of the message has a fixed address.
+    // If the compiler sees these orders, it moves the shuffles across `xor`, and needs twice as many.
+    let [by_16, by_8] = black_box(ROTATIONS.map(|[a, b, c, d]| vector([a, b, c, d, a, b, c, d])));
+    // The specification's function G, for four columns or diagonals in turns, so that their steps overlap.
+    // It is unrolled, so that each word of the message has a fixed address.
     macro_rules! mix {
-        ($round:literal; $($pair:literal: $a:literal $b:literal $c:literal $d:literal),*) => {$(
-            let pair = [message[const { ORDERS[$round][2 * $pair] }], message[const { ORDERS[$round][2 * $pair + 1] }]];
-            [words[$a], words[$b], words[$c], words[$d]] = mix([words[$a], words[$b], words[$c], words[$d]], pair);
-        )*};
+        ($round:literal; $($pair:literal: $a:literal $b:literal $c:literal $d:literal),*) => {
+            $(words[$a] = add(add(words[$a], message[const { ORDERS[$round][2 * $pair] }]), words[$b]);)*
+            $(words[$d] = _mm256_shuffle_epi8(xor(words[$d], words[$a]), by_16);)*
+            $(words[$c] = add(words[$c], words[$d]);)*
+            $(words[$b] = rotate::<12, 20>(xor(words[$b], words[$c]));)*
+            $(words[$a] = add(add(words[$a], message[const { ORDERS[$round][2 * $pair + 1] }]), words[$b]);)*
+            $(words[$d] = _mm256_shuffle_epi8(xor(words[$d], words[$a]), by_8);)*
+            $(words[$c] = add(words[$c], words[$d]);)*
+            $(words[$b] = rotate::<7, 25>(xor(words[$b], words[$c]));)*
+        };
         ($($round:literal)*) => {$(
             mix!($round; 0: 0 4 8 12, 1: 1 5 9 13, 2: 2 6 10 14, 3: 3 7 11 15);
             mix!($round; 4: 0 5 10 15, 5: 1 6 11 12, 6: 2 7 8 13, 7: 3 4 9 14);
@@ -156,20 +171,6 @@ fn compress(state: Words, lanes: &[Lane; LANES]) -> Words {
         state[at] = xor(words[at], words[at + 8]);
     }
     state
-}
-
-/// The quarter round, which the specification calls G.
-#[inline]
-#[target_feature(enable = "avx2")]
-fn mix([mut a, mut b, mut c, mut d]: [__m256i; 4], [first, second]: [__m256i; 2]) -> [__m256i; 4] {
-    a = add(add(a, first), b);
-    d = rotate::<16, 16>(xor(d, a));
-    c = add(c, d);
-    b = rotate::<12, 20>(xor(b, c));
-    a = add(add(a, second), b);
-    d = rotate::<8, 24>(xor(d, a));
-    c = add(c, d);
-    [a, rotate::<7, 25>(xor(b, c)), c, d]
 }
 
 #[inline]
