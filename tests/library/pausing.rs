@@ -2,7 +2,7 @@
 
 use rejoin::{Error, Grant, Node, Space};
 
-use super::{equal, folder, node, refused};
+use super::{equal, folder, node};
 
 /// Waits until a peer is online if `wanted` is true, or until none is if it is false.
 async fn until_online(space: &Space, wanted: bool) {
@@ -32,7 +32,7 @@ async fn writes_during_a_pause_sync_after_resume() {
     let address = bo.addresses().remove(0);
     let synced = ada.sync(&board, &address).await;
     assert!(matches!(synced, Err(Error::Network(_))));
-    refused(synced, "this node is paused");
+    assert!(synced.is_err_and(|error| error.to_string().ends_with("paused: resume it to reach others")));
     assert_eq!(board.status().expect("read").unsynced, 1);
     assert_eq!(board.counter("likes").get().expect("read"), 11);
 

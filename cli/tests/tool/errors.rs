@@ -309,7 +309,7 @@ fn an_unreachable_peer_is_reported() {
     let wrong = format!("/ip4/127.0.0.1/tcp/{}/p2p/{stranger}", serving.port());
     let other = Home::with_space("board");
     let said = other.refused(&["sync", "board", &wrong], ERROR, "cannot reach");
-    assert!(said.len() < 400, "{said}");
+    assert!(said.len() < 400 && said.contains("; check the address"), "{said}");
     serving.stop();
 }
 

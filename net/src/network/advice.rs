@@ -1,4 +1,4 @@
-//! What a user can do if the node cannot listen on an address.
+//! What a user can do if the node cannot listen on an address, or cannot reach one.
 
 use std::io::{Error, ErrorKind};
 
@@ -6,6 +6,23 @@ use multiaddr::Protocol;
 
 use super::address::{Transport, ip_of};
 use crate::Multiaddr;
+
+// A dial can fail for these causes although a node is listening.
+pub(crate) const PAUSED: &str = "this node is paused: resume it to reach others";
+pub(crate) const NO_ADDRESSES: &str = "this network has no addresses: its host connects the peers";
+pub(crate) const ANOTHER_NODE: &str = "another node answers there";
+pub(crate) const ITSELF: &str = "that is this node itself";
+
+/// Returns the end of the message for a failed dial.
+pub(super) fn for_dialling(cause: &str) -> &'static str {
+    if cause == PAUSED || cause == NO_ADDRESSES {
+        ""
+    } else if cause == ITSELF || cause.starts_with(ANOTHER_NODE) {
+        "; check the address"
+    } else {
+        "; is a node listening there?"
+    }
+}
 
 /// Returns the advice for a cause. libp2p's wrappers hide the system's error, so its number comes from the text.
 pub(super) fn for_listening(address: &Multiaddr, cause: &str) -> &'static str {

@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, watch};
 use tracing::debug;
 
+use super::advice::NO_ADDRESSES;
 use super::pipe::{Inlet, Pipe};
 use super::{
     Arrival, COMMANDS, Capacity, Command, Connected, Faults, Heard, Network, NetworkError, Opener, Routes,
@@ -291,15 +292,14 @@ impl Bridge {
     }
 
     async fn run_commands(self, mut orders: mpsc::Receiver<Command>) {
-        let none = "this network has no addresses: its host connects the peers";
         while let Some(order) = orders.recv().await {
             match order {
                 // The caller may have stopped waiting.
                 Command::Listen { address, answer } => {
-                    let _ = answer.send(Err(NetworkError::Listen { address, error: none.into() }));
+                    let _ = answer.send(Err(NetworkError::Listen { address, error: NO_ADDRESSES.into() }));
                 }
                 Command::Dial { address, answer } => {
-                    let _ = answer.send(Err(NetworkError::Dial { address, error: none.into() }));
+                    let _ = answer.send(Err(NetworkError::Dial { address, error: NO_ADDRESSES.into() }));
                 }
                 Command::Pause { paused, answer } => {
                     debug!(paused, "only the host can pause this network");

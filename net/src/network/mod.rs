@@ -7,7 +7,7 @@
 //! tabs of a browser or a test. A [`gateway`] connects the two.
 
 pub mod address;
-mod advice;
+pub(crate) mod advice;
 pub mod bridge;
 #[cfg(not(target_family = "wasm"))]
 pub mod calls;
@@ -79,7 +79,7 @@ pub enum NetworkError {
     #[error("cannot set up the network: {0}")]
     Setup(String),
     /// A peer cannot be reached.
-    #[error("cannot reach {address}: {error}; is a node listening there?")]
+    #[error("cannot reach {address}: {error}{}", advice::for_dialling(.error))]
     Dial {
         /// Its address.
         address: Multiaddr,

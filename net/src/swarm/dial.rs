@@ -10,6 +10,7 @@ use libp2p::{Multiaddr, PeerId, noise};
 
 use crate::network::Answer;
 use crate::network::address::Transport;
+use crate::network::advice::{ANOTHER_NODE, ITSELF};
 
 /// Dials start from the listening port, so that peers see the address for hole punching. There are two exceptions.
 ///
@@ -56,9 +57,9 @@ pub(super) fn in_words(error: &DialError) -> String {
             failures.first().map_or_else(|| "no address answers".into(), |(_, error)| innermost(error))
         }
         DialError::WrongPeerId { obtained, .. } => {
-            format!("another node answers there, with the id {obtained}")
+            format!("{ANOTHER_NODE}, with the id {obtained}")
         }
-        DialError::LocalPeerId { .. } => "that is this node itself".into(),
+        DialError::LocalPeerId { .. } => ITSELF.into(),
         other => other.to_string(),
     }
 }

@@ -34,6 +34,7 @@ use super::topics::{self, Topics};
 use super::transports::swarm;
 use crate::host::{Instant, until};
 use crate::network::address::{is_relayed, peer_of};
+use crate::network::advice::PAUSED;
 use crate::network::{
     Command, Connected, FullNode, Kept, NOT_CONNECTED, NetworkError, Routes, Settings, Stream, Watches,
 };
@@ -255,8 +256,7 @@ impl Task {
 
     fn dial(&mut self, Awaited { address, port, answer }: Awaited) {
         if self.paused {
-            let error = "this node is paused: resume it to reach others".into();
-            let _ = answer.send(Err(NetworkError::Dial { address, error }));
+            let _ = answer.send(Err(NetworkError::Dial { address, error: PAUSED.into() }));
             return;
         }
         // Otherwise each call would add a connection. The address of a relay can lead to several peers.
