@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
+use futures::FutureExt;
 use futures::future::BoxFuture;
 use rejoin::core::id::SpaceId;
 use rejoin::{Error, Grant, Multiaddr, Node, PeerId, Quorum, Restore, Result, Role, Scope, Space, Ticket};
@@ -130,4 +131,19 @@ async fn a_running_call_ends_and_says_that_the_node_is_closed() -> Result<()> {
     }
     assert!(wrong.is_empty(), "{wrong:#?}");
     Ok(())
+}
+
+/// Regression: the error invited a retry, which cannot succeed with the old handle.
+#[tokio::test]
+async fn a_sync_whose_space_is_forgotten_says_that_it_is_closed() -> Result<()> {
+    let (home, away) = (folder(), folder());
+    let (ada, bo) = (node(&home).await, node(&away).await);
+    let board = ada.join(&bo.create("board").await?.ticket(Grant::Write).await?).await?;
+    let address = bo.addresses().remove(0);
+    let mut syncing = Box::pin(ada.sync(&board, &address));
+    assert!((&mut syncing).now_or_never().is_none(), "it waits for the dial");
+    ada.forget(&board, true).await?;
+    let error = timeout(PATIENCE, syncing).await.expect("it ends").expect_err("the space is gone");
+    assert!(error.is_node_closed(), "{error}");
+    ada.close().await.and(bo.close().await)
 }
