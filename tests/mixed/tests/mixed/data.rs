@@ -121,6 +121,7 @@ pub(super) fn read(rows: &Reader<'_, MemoryStore>) -> Result<Vec<String>, ReadEr
     view!(LogView).visit(rows, None, |line| {
         let line = (line.place, line.value);
         let is_repeated = super::REPEATS_LOG_ENTRIES && lines.contains(&line);
+        crate::REPEATED_LOG_ENTRIES.set(crate::REPEATED_LOG_ENTRIES.get() + u64::from(is_repeated));
         if is_repeated { ControlFlow::Continue(()) } else { keep(&mut lines, line) }
     })?;
     let lines: Vec<Value> = lines.into_iter().map(|(_, value)| value).collect();

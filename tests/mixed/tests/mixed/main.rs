@@ -8,6 +8,7 @@ mod network;
 mod released;
 mod today;
 
+use std::cell::Cell;
 use std::panic::catch_unwind;
 
 use rejoin_testkit::setting;
@@ -16,6 +17,11 @@ use network::{Counts, Network};
 
 /// In this many schedules, each counted case occurs several times.
 const SCHEDULES: u64 = 40;
+
+thread_local! {
+    /// How often the release has shown a log entry twice in this test.
+    static REPEATED_LOG_ENTRIES: Cell<u64> = const { Cell::new(0) };
+}
 
 #[test]
 fn both_versions_converge() {
@@ -35,4 +41,5 @@ fn both_versions_converge() {
 #[test]
 fn a_log_entry_that_the_release_repeats_is_shown_once() {
     Network::run(328_223_128_648);
+    assert!(REPEATED_LOG_ENTRIES.get() > 0, "this seed no longer reaches the case: search for another");
 }
