@@ -130,7 +130,7 @@ impl Space {
         promise(async move { space.settled().await.map_err(thrown).map(|()| JsValue::UNDEFINED) })
     }
 
-    /// Waits until a quorum stores another tab's change, given by its token. Only directly connected devices count.
+    /// Waits until a quorum stores a change, given by its token. Only directly connected devices count.
     pub fn confirmed(&self, token: String, quorum: String, millis: f64) -> Promise {
         let space = self.0.clone();
         promise(async move {

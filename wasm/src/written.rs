@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use js_sys::Promise;
-use rejoin::{Commit, Quorum};
+use rejoin::{Commit, Quorum, Token};
 use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::wasm_bindgen;
 
@@ -16,8 +16,8 @@ pub struct Written(RefCell<State>);
 
 enum State {
     Made(Commit<()>),
-    /// A caller is already waiting for it.
-    Waited,
+    /// A caller is already waiting for it. Its token stays, for confirmations.
+    Waited(Option<Token>),
     /// The write is part of a batch, which is stored as a whole.
     InBatch,
 }
@@ -29,7 +29,7 @@ impl Written {
             return Ok(Self(RefCell::new(State::Made(commit))));
         }
         commit.detach().map_err(thrown)?;
-        Ok(Self(RefCell::new(State::Waited)))
+        Ok(Self(RefCell::new(State::Waited(None))))
     }
 
     /// Stands for a write in a batch. Only the whole batch can be awaited.
@@ -37,11 +37,19 @@ impl Written {
         Self(RefCell::new(State::InBatch))
     }
 
+    fn own_token(&self) -> Option<Token> {
+        match &*self.0.borrow() {
+            State::Made(commit) => commit.token(),
+            State::Waited(token) => token.clone(),
+            State::InBatch => None,
+        }
+    }
+
     fn take(&self) -> Result<Commit<()>> {
         if matches!(*self.0.borrow(), State::InBatch) {
             return Err(fail("BATCH", "await the batch, and not what is written in it"));
         }
-        match self.0.replace(State::Waited) {
+        match self.0.replace(State::Waited(self.own_token())) {
             State::Made(commit) => Ok(commit),
             _ => Err(fail(
                 "AWAITED",
@@ -103,9 +111,6 @@ impl Written {
 
     /// Returns the change's token, for readers on other devices. Undefined if nothing was changed.
     pub fn token(&self) -> Option<String> {
-        match &*self.0.borrow() {
-            State::Made(commit) => commit.token().map(|token| token.to_string()),
-            _ => None,
-        }
+        self.own_token().map(|token| token.to_string())
     }
 }

@@ -135,7 +135,7 @@ test("two tabs, another browser and a native node converge, and the next owner t
   await hub.serve();
   for (const it of all) await until(it, "board.likes.value === 3 && board.tasks.value.size === 150");
   await equal(hub, tabs[1]);
-  await tabs[1].evaluate("board.likes.add(1).confirmed(1)");
+  await tabs[1].evaluate("(async (change) => { await change; await change.confirmed(1); })(board.likes.add(1))");
   assert.equal(await tabs[1].evaluate("db.dialled"), undefined);
   await tabs[0].close();
   await until(tabs[1], "db.dialled !== undefined && db.dialled.value.some((one) => one.connected)");

@@ -17,7 +17,7 @@ export class Commit<T = void> implements PromiseLike<T> {
   /** The call's result, such as the id of a new item. It is available at once, also in a batch, where you cannot await. */
   readonly value: T;
   readonly #keeping: Keeping;
-  #saved: Promise<T> | undefined;
+  #kept: Promise<string | undefined> | undefined;
 
   /** @internal */
   constructor(written: Written, value: T, keeping: Keeping) {
@@ -31,8 +31,22 @@ export class Commit<T = void> implements PromiseLike<T> {
     done?: ((value: T) => A | PromiseLike<A>) | null,
     failed?: ((reason: unknown) => B | PromiseLike<B>) | null,
   ): Promise<A | B> {
-    this.#saved ??= this.#keeping.kept(this.#written).then(() => this.value);
-    return this.#saved.then(done, failed);
+    return this.#keep().then(() => this.value).then(done, failed);
+  }
+
+  /** Waits until the change is stored, like `Promise.catch`. */
+  catch<B = never>(failed?: ((reason: unknown) => B | PromiseLike<B>) | null): Promise<T | B> {
+    return this.then<T, B>(null, failed);
+  }
+
+  /** Waits until the change is stored, like `Promise.finally`. */
+  finally(ended?: (() => void) | null): Promise<T> {
+    return this.then<T>().finally(ended);
+  }
+
+  /** The module lets only one caller wait for a write. */
+  #keep(): Promise<string | undefined> {
+    return (this.#kept ??= this.#keeping.kept(this.#written));
   }
 
   /**
@@ -42,10 +56,10 @@ export class Commit<T = void> implements PromiseLike<T> {
    * devices count. A hub counts as one device, and so do all tabs of a browser.
    *
    * After `timeout` milliseconds it fails with `NOT_CONFIRMED`, which gives the number of confirmations. The change continues to
-   * sync.
+   * sync. You can call this again, and also await the change before or after.
    */
   async confirmed(quorum: Quorum, { timeout = 10_000 }: { timeout?: number } = {}): Promise<T> {
-    await this.#keeping.confirmed(this.#written, said(quorum), timeout);
+    await this.#keeping.confirmed(this.#written, said(quorum), timeout, await this.#keep());
     return this.value;
   }
 }

@@ -38,7 +38,7 @@ export type Code =
  * The error of a failed call. Its message says what to do.
  *
  * Nothing was changed, except in these cases:
- * * The code is `NOT_CONFIRMED`: the change is stored and continues to sync.
+ * * `confirmed` fails after the change was stored, as with `NOT_CONFIRMED`: the change continues to sync.
  * * The code is `LOST`.
  * * The change is about members, or was awaited in a tab that does not own the database: it stays in memory, and is stored as
  *   soon as possible.

@@ -35,10 +35,10 @@ export type Said = readonly [value: unknown, ttl: number | undefined] | undefine
 
 /** The operations on a space that need its storage or the network. In a guest tab they go through the owner. */
 export interface Keeping {
-  /** Waits until a change is stored on this device. */
-  kept(written: raw.Written): Promise<void>;
-  /** Waits until a quorum of directly connected devices stores the change too. */
-  confirmed(written: raw.Written, quorum: string, timeout: number): Promise<void>;
+  /** Waits until a change is stored on this device. A guest tab gets the token under which the owner stores it. */
+  kept(written: raw.Written): Promise<string | undefined>;
+  /** Waits until a quorum of directly connected devices stores the change too. `token` is the result of `kept`. */
+  confirmed(written: raw.Written, quorum: string, timeout: number, token: string | undefined): Promise<void>;
   /** Syncs with a number of directly connected devices. */
   readFrom(others: number, timeout: number): Promise<void>;
   /** Waits until all writes so far are stored. */
@@ -199,7 +199,14 @@ export class Store implements Home {
   keeping(space: raw.Space): Keeping {
     return {
       kept: (written) => written.saved(),
-      confirmed: (written, quorum, timeout) => whole().then(() => written.confirmed(quorum, timeout)),
+      confirmed: (written, quorum, timeout) =>
+        whole()
+          // A write that had nothing to do stands for all that this device shows.
+          .then(() => space.confirmed(written.token() ?? space.token(), quorum, timeout))
+          .catch((error: RejoinError) => {
+            if (!this.#isClosed || error.code !== "STORE") throw error;
+            throw new RejoinError("NOT_CONFIRMED", "the database is closed; the change is kept");
+          }),
       readFrom: (others, timeout) => whole().then(() => space.readFrom(others, timeout)),
       saved: () => space.saved(),
       ticket: () => whole().then(() => space.ticket()),

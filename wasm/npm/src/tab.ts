@@ -176,9 +176,8 @@ export class Tab implements Home {
       return answer;
     };
     return {
-      kept: async (written) => void (await this.#until(id, written.stored())),
-      confirmed: async (written, quorum, timeout) => {
-        const token = await this.#until(id, written.stored());
+      kept: async (written) => this.#until(id, written.stored()),
+      confirmed: async (_, quorum, timeout, token) => {
         if (token !== undefined && quorum !== "0") await this.#ask(["confirmed", id, token, quorum, timeout], timeout + PATIENCE);
       },
       readFrom: async (others, timeout) => {

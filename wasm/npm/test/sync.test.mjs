@@ -242,6 +242,28 @@ test("devices with storage confirm changes, and the status shows the progress", 
   assert.equal(b.likes.value, 1);
 });
 
+// Regression: a change had only one waiter. An app could not show "saved" and then "confirmed", or try a confirmation again.
+test("a change can be awaited and confirmed, in any order and repeatedly", async (t) => {
+  const { net, boards: all } = await boards(2, t);
+  const [a, b] = all;
+  await net.settle(all);
+  net.cut(0, 1);
+  // The last two write nothing, and stand for the changes before them.
+  const changes = [a.likes.add(), a.tasks.set("t", {}), a.tasks.set("t", {}), a.tasks.delete("absent")];
+  await changes[0];
+  for (const change of changes) await assert.rejects(change.confirmed(1, { timeout: 20 }), { code: "NOT_CONFIRMED" });
+  await Promise.all(changes);
+  net.heal(0, 1);
+  await Promise.all(changes.map((change) => change.confirmed(1)));
+  assert.deepEqual([b.likes.value, b.tasks.get("t")], [1, {}]);
+  // Later changes do not delay an earlier one.
+  net.cut(0, 1);
+  const late = a.likes.add();
+  await changes[0].confirmed(1, { timeout: 0 });
+  await net.dbs[0].close();
+  await assert.rejects(late.confirmed(1), { code: "NOT_CONFIRMED", message: /closed; the change is kept/ });
+});
+
 test("a space requires a feature, and devices that know it go on syncing", async (t) => {
   const { net, boards: all } = await boards(2, t);
   const [a, b] = all;
