@@ -27,6 +27,7 @@ pub fn described(error: &Error) -> JsValue {
         Error::Closed(_) => ". In JavaScript, that is $.members.invite",
         Error::NoVoters => ". In JavaScript, declare them with $.setVoters",
         Error::UndoOff => ". In JavaScript, turn it on with $.keepUndo(100)",
+        _ if error.is_node_closed() => ". The database was closed, or this space was deleted",
         _ => "",
     };
     fail(code(error), &format!("{error}{advice}"))
@@ -51,7 +52,7 @@ fn code(error: &Error) -> &'static str {
         Error::NameTaken(_) | Error::Name(_) => "NAME",
         Error::Network(_) | Error::Offline | Error::NotInSync { .. } => "NETWORK",
         Error::Left(_) => "LEFT",
-        Error::Members(_) | Error::Closed(_) | Error::NotClosed(_) => "MEMBERS",
+        Error::Members(_) | Error::NotAllowed | Error::Closed(_) | Error::NotClosed(_) => "MEMBERS",
         Error::NotLetIn { .. } => "NOT_LET_IN",
         Error::OnlyHere { .. } => "ONLY_HERE",
         Error::OtherSpace => "OTHER_SPACE",

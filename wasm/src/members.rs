@@ -19,7 +19,7 @@ use crate::written::{Written, patience, time};
 fn device(text: &str) -> Result<DeviceKey> {
     parse_hex(text)
         .map(DeviceKey)
-        .ok_or_else(|| fail("VALUE", "this names no device: take it from the members"))
+        .ok_or_else(|| fail("VALUE", "this names no device: use a member's `device`, not a peer id"))
 }
 
 /// Converts a JavaScript number to a byte count.

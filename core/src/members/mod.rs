@@ -70,7 +70,9 @@ pub enum Refused {
     #[error("the membership record is forged")]
     Forged,
     /// The signer lacks the authority for this record.
-    #[error("this device may not do that: ask an admin who is above both")]
+    #[error(
+        "this device may not do that: ask an admin; an admin can remove or limit only the members below it"
+    )]
     NotAllowed,
     /// The records have reached their size limit.
     #[error("there is no room left for members: only the owner of the space can add more")]

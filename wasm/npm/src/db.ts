@@ -5,7 +5,7 @@ import { canWrite } from "./load.js";
 import type { Dialled } from "./network/glue.js";
 import { reachOf, type Reach } from "./network.js";
 import type { Readable } from "./readable.js";
-import type { Handles, Schema } from "./schema.js";
+import { fieldsOf, type Handles, type Schema } from "./schema.js";
 import { Space } from "./space.js";
 import { openFolder } from "#storage";
 import { openNamed } from "#tabs";
@@ -222,9 +222,9 @@ function checkName(name: unknown): void {
   if (typeof name !== "string") throw new RejoinError("NAME", 'the name of a space is a text, as in spaceOrCreate("board", schema)');
 }
 
-/** Loads the modules that a schema needs, before a space is created or joined with it. */
+/** Checks a schema and loads the modules that it needs, before a space is created or joined with it. */
 async function loaded(schema: Schema): Promise<void> {
-  await Promise.all(Object.values(schema).map((field) => field.load?.()));
+  await Promise.all(fieldsOf(schema).map(([, field]) => field.load?.()));
 }
 
 /** Opens the database of this device. The first call loads the WebAssembly module. */

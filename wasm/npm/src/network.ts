@@ -27,7 +27,8 @@ export interface Reaching {
 }
 
 export function reachOf({ peers = [], offline = false }: Reach): Reaching | undefined {
-  if (!offline) return { peers, isPaused: false };
+  // A single string would be read letter by letter.
+  if (!offline) return { peers: [peers].flat(), isPaused: false };
   if (peers.length > 0) throw new RejoinError("NETWORK", "an offline database dials no peers: leave out `offline` or `peers`");
   return undefined;
 }

@@ -1,3 +1,4 @@
+import { RejoinError } from "./errors.js";
 import { Counter, List, Log, LwwMap, OrSet, Register } from "./handles.js";
 import type { Owner } from "./handle.js";
 import type * as raw from "./glue.js";
@@ -25,6 +26,18 @@ export type Schema = Record<string, Field<unknown>>;
 
 /** The handles of a schema. */
 export type Handles<S extends Schema> = { readonly [K in keyof S]: S[K] extends Field<infer H> ? H : never };
+
+/** The fields of a schema, by name. Refuses anything that is no schema. @internal */
+export function fieldsOf(schema: Schema): [string, Field<unknown>][] {
+  const advice = "a schema is like { likes: counter() }";
+  if (!schema) throw new RejoinError("VALUE", advice);
+  const fields = Object.entries(schema);
+  for (const [path, field] of fields) {
+    if (path === "$") throw new RejoinError("NAME", "a field cannot be called $: the space itself is there");
+    if (typeof field?.open !== "function") throw new RejoinError("VALUE", `${advice}: check ${path}`);
+  }
+  return fields;
+}
 
 const openCounter = (...[space, owner, path]: Place): Counter => new Counter(space.counter(path), owner, path);
 const openSet = <T>(...[space, owner, path]: Place): OrSet<T> => new OrSet(space.set(path), owner, path);

@@ -1,5 +1,4 @@
 import { Commit } from "./commit.js";
-import { RejoinError } from "./errors.js";
 import type * as raw from "./glue.js";
 import { Changes } from "./glue.js";
 import { Collection, type Rollbacks } from "./handle.js";
@@ -8,7 +7,7 @@ import { whole } from "./load.js";
 import { Source, type Readable } from "./readable.js";
 import { Members } from "./members.js";
 import { Presence } from "./presence.js";
-import type { Field, Handles, Schema } from "./schema.js";
+import { fieldsOf, type Field, type Handles, type Schema } from "./schema.js";
 import type { Incident, Status } from "./status.js";
 import { equal } from "./values.js";
 
@@ -217,7 +216,7 @@ export class Space {
   }
 
   /**
-   * Runs a function as one transaction: every device sees all of its writes or none.
+   * Runs a function as one transaction: every device sees all of its writes or none. It covers only this space.
    *
    * Reads inside it see its writes. If the function throws, nothing is written and the error is rethrown.
    */
@@ -292,8 +291,7 @@ export class Space {
       refresh: () => this.#refresh(),
       rollbacks: () => this.#inBatch?.rollbacks,
     };
-    for (const [path, field] of Object.entries(schema)) {
-      if (path === "$") throw new RejoinError("NAME", "a field cannot be called $: the space itself is there");
+    for (const [path, field] of fieldsOf(schema)) {
       const here = this.#sources.get(path) ?? new Map<Field<unknown>, Source<unknown>>();
       // Reuse the handles of equal fields. A component that builds its schema at each render would otherwise leak them.
       const known = [...here].find(([other]) => equal(other, field))?.[1];

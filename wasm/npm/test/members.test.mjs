@@ -96,3 +96,13 @@ test("an admin renames a member, cancels an invitation, and revokes deletions", 
   assert.equal(members.adopt(device, { deletions: false }), 1);
   assert.equal(board.tasks.get("old"), 1);
 });
+
+// Regression: the code was FAILED, so an app could not tell this from a fault.
+test("a write of a reader fails with MEMBERS", async (t) => {
+  const net = await network(2);
+  t.after(() => net.close());
+  const board = await net.dbs[0].create(schema, { closed: true });
+  const read = await net.dbs[1].join(await board.$.members.invite("read"), schema);
+  await read.$.members.letIn();
+  assert.throws(() => read.tasks.set("new", 1), { code: "MEMBERS", message: /role `write`/ });
+});

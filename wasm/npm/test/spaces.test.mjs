@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { counter, map, open } from "rejoin";
+import { counter, list, map, open } from "rejoin";
 import { connect, network, settled } from "rejoin/testing";
 
 const schema = { likes: counter(), tasks: map() };
@@ -55,6 +55,53 @@ test("a space cannot be renamed, left or deleted after its database is closed", 
   await assert.rejects(db.rename(board, "other"), { code: "CLOSED" });
   await assert.rejects(db.leave(board), { code: "CLOSED" });
   await assert.rejects(db.delete(board, { force: true }), { code: "CLOSED" });
+});
+
+// Regression: these calls threw a TypeError, some of them after they had created the space.
+test("a wrong schema is explained, and leaves no space behind", async (t) => {
+  const { start, other } = await devices(t);
+  const [db, ticket] = [await start(), await (await other.create(schema)).$.ticket()];
+  const wrong = [
+    [undefined, { code: "VALUE", message: "a schema is like { likes: counter() }" }],
+    [{ ...schema, votes: counter }, { code: "VALUE", message: /check votes/ }],
+    [{ votes: null }, { code: "VALUE", message: /check votes/ }],
+    [{ $: counter() }, { code: "NAME" }],
+  ];
+  for (const [fields, error] of wrong) {
+    await assert.rejects(db.create(fields), error);
+    await assert.rejects(db.spaceOrCreate("board", fields), error);
+    await assert.rejects(db.join(ticket, fields), error);
+    assert.throws(() => other.space("space", fields), error);
+  }
+  assert.deepEqual(names(db), []);
+});
+
+// Regression: the error said only that the node was closed, although the database was open.
+test("the handles of a deleted space name that cause", async (t) => {
+  const db = await (await devices(t)).start();
+  const board = await db.create(schema);
+  await db.delete(board);
+  assert.throws(() => board.likes.add(), { code: "STORE", message: /this space was deleted/ });
+});
+
+test("a change has the methods of a promise", async (t) => {
+  const db = await (await devices(t)).start();
+  const board = await db.create({ ...schema, steps: list() });
+  const [pushed, ends] = [board.steps.push("first"), []];
+  assert.equal(await pushed.catch(assert.fail), pushed.value);
+  assert.equal(await pushed.finally(() => ends.push("stored")), pushed.value);
+  // A write in a batch cannot be awaited by itself.
+  await board.$.batch(() => ends.push(board.likes.add()));
+  assert.equal(await ends[1].catch((error) => error.code), "BATCH");
+  await assert.rejects(ends[1].finally(() => ends.push("failed")), { code: "BATCH" });
+  assert.deepEqual([ends[0], ends[2]], ["stored", "failed"]);
+});
+
+// Regression: each letter of the string was taken for an address.
+test("one peer may be given without a list", async (t) => {
+  const warn = t.mock.method(console, "warn", () => {});
+  await (await open({ volatile: true, peers: "no address" })).close();
+  assert.deepEqual(warn.mock.calls.map((call) => call.arguments[0].split(" cannot")[0]), ["rejoin: no address"]);
 });
 
 test("a closed space says how to invite", async (t) => {
