@@ -52,3 +52,14 @@ test("the tutorial's program compiles, and counts one purchase for each run", as
     assert.equal(stdout, `${before}${apples(false)}${apples(true)}purchases: ${purchases}\n`);
   }
 });
+
+test("the README explains each error code and each incident", async () => {
+  const read = (path) => readFile(new URL(path, import.meta.url), "utf8");
+  const found = (text, pattern) => [...text.matchAll(pattern)].map((match) => match[1]).sort();
+  const [, errors, incidents] = /\| code \| cause \|(.*?)\| code \| event \|(.*?)\n\n/s.exec(await read("../README.md"));
+  const listed = (table) => found(table.replaceAll(/ \| .*/g, ""), /`([A-Z_]+)`/g);
+  assert.deepEqual(listed(errors), found(await read("../src/errors.ts"), /^ {2}\| "([A-Z_]+)"/gm));
+  const [engine] = /^fn in_words.*?^\}/ms.exec(await read("../../src/space.rs"));
+  const network = found(await read("../src/network.ts"), /code: "([A-Z_]+)"/g);
+  assert.deepEqual(listed(incidents), [...found(engine, /"([A-Z_]+)"/g), ...network].sort());
+});
