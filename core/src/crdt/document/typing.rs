@@ -114,7 +114,8 @@ impl Loaded {
 pub(super) fn splice_text(tx: &mut Transaction<'_>, text: &ObjId, step: &Splice) -> Result<(), DataError> {
     let (at, delete, length) = (step.at, step.delete, tx.length(text));
     if at.checked_add(delete).is_none_or(|end| end > length) {
-        return Err(wrong(std::format!("the text ends at {length}: there are no {delete} from {at} on")));
+        let end = at.saturating_add(delete);
+        return Err(wrong(std::format!("the text ends at {length}, but the edit reaches position {end}")));
     }
     // At an older version each check scans the text, and a count of characters cannot split one.
     if tx.text_encoding() != TextEncoding::UnicodeCodePoint {
