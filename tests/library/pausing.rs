@@ -32,7 +32,8 @@ async fn writes_during_a_pause_sync_after_resume() {
     let address = bo.addresses().remove(0);
     let synced = ada.sync(&board, &address).await;
     assert!(matches!(synced, Err(Error::Network(_))));
-    assert!(synced.is_err_and(|error| error.to_string().ends_with("paused: resume it to reach others")));
+    let error = synced.expect_err("Ada is paused").to_string();
+    assert!(error.ends_with("this node is paused: resume it to reach others"), "{error}");
     assert_eq!(board.status().expect("read").unsynced, 1);
     assert_eq!(board.counter("likes").get().expect("read"), 11);
 
