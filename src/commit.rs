@@ -102,7 +102,7 @@ impl<T> Commit<T> {
     ///
     /// The quorum can be a majority of the space's [voters](crate::Space::set_voters), or one specific device. Only
     /// directly connected devices count. The error also lists the devices that have not confirmed yet.
-    /// If the node closes before its voters or its own copy were checked, the error says only that the node is closed.
+    /// If the node closes just after the change is saved, the error may instead say that the node is closed.
     pub async fn confirmed_by(self, quorum: Quorum, within: Duration) -> Result<T> {
         let (value, written) = self.outcome?;
         let Some(written) = written else { return Ok(value) };

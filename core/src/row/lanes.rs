@@ -145,9 +145,9 @@ fn compress(state: Words, lanes: &[Lane; LANES]) -> Words {
         words[8 + at] = all(IV[at]);
     }
     (words[14], words[15]) = (vector(lengths), vector(flags));
-    // If the compiler sees these orders, it moves the shuffles across `xor`, and needs twice as many.
+    // Without `black_box`, the compiler emits twice as many shuffles.
     let [by_16, by_8] = black_box(ROTATIONS.map(|[a, b, c, d]| vector([a, b, c, d, a, b, c, d])));
-    // The specification's function G, for four columns or diagonals in turns, so that their steps overlap.
+    // The specification's function G. Each step runs on four columns or diagonals, so the processor can overlap them.
     // It is unrolled, so that each word of the message has a fixed address.
     macro_rules! mix {
         ($round:literal; $($pair:literal: $a:literal $b:literal $c:literal $d:literal),*) => {

@@ -201,7 +201,7 @@ export class Store implements Home {
       kept: (written) => written.saved(),
       confirmed: (written, quorum, timeout) =>
         whole()
-          // A write that had nothing to do stands for all that this device shows.
+          // An empty write has no token. Confirm all changes that this device has now.
           .then(() => space.confirmed(written.token() ?? space.token(), quorum, timeout))
           .catch((error: RejoinError) => {
             if (!this.#isClosed || error.code !== "STORE") throw error;

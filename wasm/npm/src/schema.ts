@@ -27,7 +27,7 @@ export type Schema = Record<string, Field<unknown>>;
 /** The handles of a schema. */
 export type Handles<S extends Schema> = { readonly [K in keyof S]: S[K] extends Field<infer H> ? H : never };
 
-/** The fields of a schema, by name. Refuses anything that is no schema. @internal */
+/** The fields of a schema, by name. Throws if the argument is not a schema. @internal */
 export function fieldsOf(schema: Schema): [string, Field<unknown>][] {
   const advice = "a schema is like { likes: counter() }";
   if (!schema) throw new RejoinError("VALUE", advice);
