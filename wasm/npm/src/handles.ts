@@ -16,10 +16,12 @@ const showElement = <T>(_key: unknown, element: unknown): T => element as T;
 export class Counter extends Handle<raw.Counter, number> {
   /** Adds a whole number, which may be negative. */
   add(n = 1): Commit {
-    const whole = BigInt(n);
-    // The module would wrap the number around.
-    if (BigInt.asIntN(64, whole) !== whole) throw new RejoinError("VALUE", "a counter adds numbers between -2^63 and 2^63 - 1");
-    return this.wrote(this.raw.add(whole), undefined);
+    const amount = Number.isInteger(Number(n)) ? BigInt(n) : undefined;
+    // The module would wrap a larger number around.
+    if (amount === undefined || BigInt.asIntN(64, amount) !== amount) {
+      throw new RejoinError("VALUE", `a counter adds whole numbers between -2^63 and 2^63 - 1, not ${n}`);
+    }
+    return this.wrote(this.raw.add(amount), undefined);
   }
 
   /** Resets the counter by the amounts that this device has seen. Concurrent additions stay. */

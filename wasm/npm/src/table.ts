@@ -97,7 +97,7 @@ export class Table<T, K extends string | number = string> extends Collection<raw
     const old = this.get(key) as Record<string, unknown> | undefined;
     const next = old && (updated(copy(old) as T, (record) => change(record) ?? record) as Record<string, unknown>);
     if (next !== undefined && (typeof next !== "object" || !isPlain(next))) {
-      throw new RejoinError("VALUE", "the function of `update` must return a plain object or nothing, and cannot be async");
+      throw new RejoinError("VALUE", "the function of `update` must return a plain object or nothing");
     }
     const changed = Object.keys({ ...old, ...next }).filter((name) => !equal(old?.[name], next?.[name]));
     return this.wrote(this.#patch(key, Object.fromEntries(changed.map((name) => [name, next?.[name]])), false, {}), old !== undefined);

@@ -1,4 +1,5 @@
 /** Keeps the fields that an older version of an app does not know, when that version updates a record. */
+import { RejoinError } from "./errors.js";
 import { isPlain } from "./values.js";
 
 type Fields = Record<string, unknown>;
@@ -36,5 +37,9 @@ export function updated<Old, New>(value: Old, change: (value: Old) => New): New 
     return Object.fromEntries([...unknown, ...Object.entries(next).map(([name, field]) => [name, carry(old[name], field)])]);
   };
   watch(value);
-  return carry(value, change(value)) as New;
+  const next = change(value);
+  if (next instanceof Promise || (next === undefined && value !== undefined)) {
+    throw new RejoinError("VALUE", "the function must return the new value, and cannot be async");
+  }
+  return carry(value, next) as New;
 }

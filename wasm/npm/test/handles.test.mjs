@@ -20,6 +20,16 @@ test("a reset keeps concurrent additions, and a register keeps the value that lo
   assert.deepEqual([b.title.value, ...b.title.conflicts()].sort(), ["a", "b"]);
 });
 
+// Regression: a fraction threw the RangeError of `BigInt`, which has no code and does not mention the counter.
+test("a counter refuses what is not a whole number of 64 bits", async (t) => {
+  const { a } = await pair(t, schema);
+  for (const wrong of [0.5, NaN, Infinity, "many", 2 ** 63]) {
+    assert.throws(() => a.likes.add(wrong), { code: "VALUE", message: /whole numbers/ });
+  }
+  await Promise.all([a.likes.add(2 ** 62), a.likes.add(-(2n ** 62n)), a.likes.add("3")]);
+  assert.equal(a.likes.value, 3);
+});
+
 test("views of elements, items and ranges notify only for their own rows", async (t) => {
   const { a, b, net } = await pair(t, schema);
   const [first, second] = [await a.steps.push("first"), await a.steps.push("second")];

@@ -56,6 +56,19 @@ test("update keeps the fields of a newer version, and removes those that the app
   assert.deepEqual(a.cities.get("k"), { owner: {} });
 });
 
+// Regression: both mistakes were reported as a value that cannot be stored, with advice about maps and classes.
+test("update names a function that is async or returns nothing, and writes nothing", async (t) => {
+  const { a } = await pair(t, schema);
+  const task = { done: false };
+  const [id] = await Promise.all([a.steps.push(task), a.cities.set("k", task), a.theme.set(task)]);
+  const { root } = a.$;
+  const calls = [(it) => a.steps.update(id, it), (it) => a.cities.edit("k", it), (it) => a.cities.update("k", it), (it) => a.theme.update(it)];
+  for (const change of [async (old) => ({ ...old, done: true }), (old) => void (old.done = true)]) {
+    for (const call of calls) assert.throws(() => call(change), { code: "VALUE", message: /must return the new value/ });
+  }
+  assert.deepEqual([a.$.root, a.cities.get("k"), a.theme.value], [root, task, task]);
+});
+
 test("a late click on a deleted row does not bring it back", async (t) => {
   const { a, b, apart } = await pair(t, schema);
   await apart(() => a.cities.set("k", { title: "Ship" }));
