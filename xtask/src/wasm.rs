@@ -10,8 +10,10 @@ const FEATURES: &str = "--enable-bulk-memory --enable-bulk-memory-opt --enable-s
      --enable-nontrapping-float-to-int --enable-reference-types --enable-multivalue";
 /// The flags that make a module small in gzip. The lowest kilobyte is unused, because it is the far end of the stack.
 /// Sorting by name puts similar functions side by side, where gzip finds the repeats. Inlining would hide them.
-const SMALL: &str = "-Oz --flatten --rereloop -Oz -Oz --one-caller-inline-max-function-size=0 --low-memory-unused \
-     --reorder-functions-by-name --strip-debug --strip-producers --strip-target-features";
+/// A few cheap passes remove the locals that flattening adds. Further rounds of `-Oz` take longer and gain nothing in gzip.
+const SMALL: &str = "--flatten --rereloop --simplify-locals --vacuum --merge-blocks --remove-unused-brs --remove-unused-names \
+     --coalesce-locals -Oz --one-caller-inline-max-function-size=0 --low-memory-unused --reorder-functions-by-name \
+     --strip-debug --strip-producers --strip-target-features";
 
 /// Keeps functions with one caller apart, so that the module can be split by them. LLVM would inline those that cost less than
 /// 15,000, at 5 an instruction; the other prices keep their ratio. The relocations show which function uses which constant.
