@@ -237,10 +237,10 @@ if (isMainThread) {
   try {
     // This run only prepares the databases, so its functions do not count.
     await places("lives", module, path);
-    const parts = new Map();
-    for (const [part, pages] of [["begins", "types", "showsMore"], ["shows", "opens", "forgets", "misses"]].entries()) {
-      for (const page of pages) for (const place of await places(page, module, path)) parts.set(place, 1 - part);
-    }
+    // Each page has its own database and mostly waits, so all run at once.
+    const ranIn = async (pages) => (await Promise.all(pages.map((page) => places(page, module, path)))).flat();
+    const [second, first] = await Promise.all([ranIn(["begins", "types", "showsMore"]), ranIn(["shows", "opens", "forgets", "misses"])]);
+    const parts = new Map([...second.map((place) => [place, 1]), ...first.map((place) => [place, 0])]);
     await writeFile(out, [...parts].map(([place, part]) => `${place} ${part}\n`).join(""));
   } finally {
     await rm(path, { recursive: true });
