@@ -16,7 +16,7 @@ pub(crate) enum Lane {
     First,
     /// Follows the first lane, and uses what that has built.
     Rust,
-    /// Builds the npm package beside the first lane. Other steps wait for it, so it has priority over the background.
+    /// Builds the npm package beside the first lane. The package lane waits for it, so it has full priority.
     Packing,
     /// Tests the npm package, after the first lane and the packing. These steps often wait, so they run beside the Rust lane.
     Package,
@@ -28,8 +28,7 @@ impl Lane {
     /// The argument of `nice`. Higher is less urgent.
     pub(crate) fn niceness(self) -> u8 {
         match self {
-            Lane::First | Lane::Rust | Lane::Package => 0,
-            Lane::Packing => 10,
+            Lane::First | Lane::Rust | Lane::Packing | Lane::Package => 0,
             Lane::Background => 19,
         }
     }
