@@ -29,7 +29,11 @@ after(async () => {
   await rm(folder, { recursive: true });
 });
 
-async function playground(t, hash = "", features = []) {
+const STILL = [{ name: "prefers-reduced-motion", value: "reduce" }];
+/** For tests that only read the page. Drawing the whole page takes half of the CPU time of a run. */
+const SMALL = { width: 390, height: 300, features: STILL };
+
+async function playground(t, hash, { width = 1280, height = 800, features = [] } = {}) {
   const browser = await launch(t, await profile(t));
   const page = await browser.newPage();
   const errors = [];
@@ -37,7 +41,7 @@ async function playground(t, hash = "", features = []) {
   page.on("console", (message) => ["error", "warn"].includes(message.type()) && errors.push(message.text()));
   page.on("requestfailed", (request) => errors.push(`${request.url()} failed`));
   t.after(() => assert.deepEqual(errors, []));
-  await page.setViewport({ width: 1280, height: 800 });
+  await page.setViewport({ width, height });
   await page.emulateMediaFeatures(features);
   await page.goto(server.url + hash);
   await page.waitForFunction("document.getElementById('equal').textContent.startsWith('equal')");
@@ -140,7 +144,7 @@ test("the user's actions are copied as a standalone test that passes", async (t)
 });
 
 test("the URL holds the settings, and a seed repeats its edits", async (t) => {
-  const page = await playground(t, "#seed=5&loss=3&delay=60&cut=ab,ac&scale=log&nonsense=1");
+  const page = await playground(t, "#seed=5&loss=3&delay=60&cut=ab,ac&scale=log&nonsense=1", SMALL);
   assert.equal(await text(page, "#link-AB"), "Heal");
   assert.equal(await text(page, "#link-BC"), "Cut");
   assert.equal(await page.evaluate("location.hash"), "#seed=5&loss=3&delay=60&cut=ab,ac&scale=log");
@@ -164,7 +168,7 @@ test("the URL holds the settings, and a seed repeats its edits", async (t) => {
 });
 
 test("the page works by keyboard: all controls have names, and a moved step keeps the focus", async (t) => {
-  const page = await playground(t, "", [{ name: "prefers-reduced-motion", value: "reduce" }]);
+  const page = await playground(t, "", { features: STILL });
   const flat = (node) => [node, ...(node.children ?? []).flatMap(flat)];
   const roles = ["button", "textbox", "spinbutton", "slider", "switch", "checkbox"];
   const controls = flat(await page.accessibility.snapshot()).filter(({ role }) => roles.includes(role));
@@ -208,7 +212,7 @@ test("the page works by keyboard: all controls have names, and a moved step keep
 });
 
 test("replicas converge on a lossy network", async (t) => {
-  const page = await playground(t, "#seed=11&loss=10&delay=30");
+  const page = await playground(t, "#seed=11&loss=10&delay=30", SMALL);
   await page.click("#run");
   await equal(page, "no");
   await ended(page);
