@@ -55,7 +55,8 @@ pub(crate) fn full() -> Command {
     let command = Arguments::command();
     let tasks = TASKS.map(|(task, names)| list(&command, task, names)).join("\n");
     let tasks = StyledStr::from(tasks.trim_end().to_owned());
-    with_examples(command, "").before_help(tasks).help_template(TEMPLATE)
+    let examples: Vec<&str> = EXAMPLES.lines().collect();
+    with_examples(command, "", &examples).before_help(tasks).help_template(TEMPLATE)
 }
 
 fn first_screen(command: &Command) -> StyledStr {
@@ -94,18 +95,19 @@ fn summary(command: &Command) -> String {
     about.split(". ").next().unwrap_or_default().to_owned()
 }
 
-/// Puts the examples of each command below its help.
-fn with_examples(command: Command, words: &str) -> Command {
+/// Puts the examples of each command below its help. `lines` are the examples that begin with its `words`.
+fn with_examples(command: Command, words: &str, lines: &[&str]) -> Command {
     let command = command.mut_subcommands(|inner| {
-        let words = format!("{words}{} ", inner.get_name());
-        with_examples(inner, &words)
+        let name = format!("{words}{}", inner.get_name());
+        let words = format!("{name} ");
+        let lines: Vec<&str> =
+            lines.iter().copied().filter(|line| line.starts_with(&words) || *line == name).collect();
+        with_examples(inner, &words, &lines)
     });
     if words.is_empty() {
         return command;
     }
-    let of_this = |line: &&str| line.starts_with(words) || *line == words.trim_end();
-    let examples: Vec<String> =
-        EXAMPLES.lines().filter(of_this).map(|line| format!("  rejoin {line}")).collect();
+    let examples: Vec<String> = lines.iter().map(|line| format!("  rejoin {line}")).collect();
     let before = command.get_after_help().map(|text| format!("{text}\n\n")).unwrap_or_default();
     let heading = command.get_styles().get_header();
     let text = format!("{before}{heading}Examples:{heading:#}\n{}", examples.join("\n"));
@@ -133,8 +135,9 @@ mod tests {
 
     #[test]
     fn every_example_is_a_command() {
+        let mut parser = parser();
         for line in EXAMPLES.lines().filter(|line| !line.is_empty()) {
-            let parsed = parser().try_get_matches_from(words(line));
+            let parsed = parser.try_get_matches_from_mut(words(line));
             assert!(parsed.is_ok(), "{line}: {}", parsed.expect_err("just seen"));
         }
     }
