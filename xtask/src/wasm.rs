@@ -76,7 +76,7 @@ pub(crate) fn binder(command: &str) -> Line {
 
 /// Runs `wasm-opt` on a module of the npm package. Reuses the last result if module, flags and tool are unchanged.
 pub(crate) fn shrink(package: &Path, module: &str) -> Result<(), String> {
-    let command = format!("npx wasm-opt {SMALL} {FEATURES} {module} -o {module}");
+    let command = format!("node_modules/.bin/wasm-opt {SMALL} {FEATURES} {module} -o {module}");
     let (file, result) = (package.join(module), folders::target().join("wasm-opt").join(module));
     let tool = files::read(&package.join("node_modules/binaryen/package.json"))?;
     let inputs = [command.as_bytes(), &tool, &files::read(&file)?].concat();

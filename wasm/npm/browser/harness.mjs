@@ -156,7 +156,9 @@ export function launch(t, userDataDir, args = []) {
 /** Launches a browser that is closed however the test ends. */
 async function started(t, options, args = []) {
   // Without a graphics card, Chromium would emulate one.
-  const browser = await puppeteer.launch({ ...options, args: ["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer", ...args] });
+  const flags = ["--no-sandbox", "--disable-gpu", "--disable-software-rasterizer", ...args];
+  // No test uses the blank first page, which costs a process.
+  const browser = await puppeteer.launch({ ...options, args: flags, ignoreDefaultArgs: ["about:blank"], waitForInitialPage: false });
   t.after(async () => {
     await browser.close().catch(() => {});
     // The profile's own hook has run by now, and a closing browser writes the folder again.
