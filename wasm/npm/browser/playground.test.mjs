@@ -30,7 +30,7 @@ after(async () => {
 });
 
 const STILL = [{ name: "prefers-reduced-motion", value: "reduce" }];
-/** For tests that only read the page. Drawing the whole page takes half of the CPU time of a run. */
+/** For tests that do not check the layout. Drawing the whole page takes half of the CPU time of a run. */
 const SMALL = { width: 390, height: 300, features: STILL };
 
 async function playground(t, hash, { width = 1280, height = 800, features = [] } = {}) {
