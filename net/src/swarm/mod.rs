@@ -23,6 +23,8 @@ mod places;
 #[cfg(target_family = "wasm")]
 mod prompt;
 #[cfg(not(target_family = "wasm"))]
+mod pump;
+#[cfg(not(target_family = "wasm"))]
 mod punch;
 #[cfg(not(target_family = "wasm"))]
 mod quic;

@@ -121,6 +121,7 @@ fn transport(keys: &Keypair, settings: &Settings, signs: &Signs) -> Result<Boxed
     use libp2p::{quic, websocket};
 
     use super::names::Names;
+    use super::pump::Pumped;
     use super::tcp::tcp;
 
     let secure = || noise::Config::new(keys);
@@ -128,7 +129,7 @@ fn transport(keys: &Keypair, settings: &Settings, signs: &Signs) -> Result<Boxed
     let quic = quic::tokio::Transport::new(quic_config(keys, settings.heartbeat));
     let named = Names::new(
         plain
-            .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
+            .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(Pumped::new(muxer))))
             .or_transport(quic.map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer))))
             .map(|either, _| either.into_inner()),
     );
@@ -136,7 +137,7 @@ fn transport(keys: &Keypair, settings: &Settings, signs: &Signs) -> Result<Boxed
     let sockets = super::certificate::WebSocket::new(sockets, settings.certificate.clone());
     let sockets = sockets.upgrade(Version::V1Lazy).authenticate(secure()?).multiplex_ext(sharing(signs));
     let all = sockets
-        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(muxer)))
+        .map(|(peer, muxer), _| (peer, StreamMuxerBox::new(Pumped::new(muxer))))
         .or_transport(named)
         .map(|either, _| either.into_inner());
     #[cfg(feature = "webrtc")]
