@@ -19,12 +19,32 @@ use sha2::{Digest, Sha512};
 
 use super::SignedHash;
 
+/// The terms of one signature's equation.
+pub(super) struct Terms {
+    pub(super) r: EdwardsPoint,
+    pub(super) s: Scalar,
+    pub(super) k: Scalar,
+}
+
+impl Terms {
+    /// Returns `None` if R is not a point, or if s is not reduced.
+    pub(super) fn of(SignedHash { key, hash, signature }: &SignedHash) -> Option<Self> {
+        let (r, s) = (*signature.0.first_chunk()?, *signature.0.last_chunk()?);
+        let k = Sha512::new().chain_update(r).chain_update(key.0).chain_update(hash).finalize();
+        Some(Self {
+            r: CompressedEdwardsY(r).decompress()?,
+            s: Scalar::from_canonical_bytes(s).into_option()?,
+            k: Scalar::from_bytes_mod_order_wide(&k.into()),
+        })
+    }
+}
+
 /// Whether every signature is valid.
 pub(super) fn all_valid(batch: &[SignedHash]) -> bool {
     weighted_sum(batch).is_some_and(|sum| sum.mul_by_cofactor().is_identity())
 }
 
-/// Returns `None` if a key or an R is not a point, or if an s is not reduced.
+/// Returns `None` if a key or a signature is malformed.
 fn weighted_sum(batch: &[SignedHash]) -> Option<EdwardsPoint> {
     let mut transcript = blake3::Hasher::new_derive_key("rejoin 2026 signature batch");
     for SignedHash { key, hash, signature } in batch {
@@ -34,16 +54,15 @@ fn weighted_sum(batch: &[SignedHash]) -> Option<EdwardsPoint> {
     let (mut scalars, mut points) = (alloc::vec![Scalar::ZERO], alloc::vec![ED25519_BASEPOINT_POINT]);
     // Each key, with the index of its term.
     let mut keys: Vec<(_, usize)> = Vec::new();
-    for SignedHash { key, hash, signature } in batch {
-        let (r, s) = (*signature.0.first_chunk()?, *signature.0.last_chunk()?);
-        let k = Sha512::new().chain_update(r).chain_update(key.0).chain_update(hash).finalize();
+    for signed @ SignedHash { key, .. } in batch {
+        let Terms { r, s, k } = Terms::of(signed)?;
         let mut z = [0; 16];
         coefficients.fill(&mut z);
         let z = Scalar::from(u128::from_le_bytes(z));
-        scalars[0] -= z * Scalar::from_canonical_bytes(s).into_option()?;
+        scalars[0] -= z * s;
         scalars.push(z);
-        points.push(CompressedEdwardsY(r).decompress()?);
-        let weight = z * Scalar::from_bytes_mod_order_wide(&k.into());
+        points.push(r);
+        let weight = z * k;
         if let Some((_, term)) = keys.iter().find(|(other, _)| *other == key) {
             scalars[*term] += weight;
         } else {
@@ -56,13 +75,13 @@ fn weighted_sum(batch: &[SignedHash]) -> Option<EdwardsPoint> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use rejoin_testkit::properties;
 
     use super::*;
     use crate::identity::{Ed25519, Identity};
 
-    fn signed(device: u8, hash: u8) -> SignedHash {
+    pub(in crate::identity) fn signed(device: u8, hash: u8) -> SignedHash {
         let (device, hash) = (Ed25519::from_seed([device; 32]), [hash; 32]);
         SignedHash { key: device.device(), hash, signature: device.sign(&hash) }
     }

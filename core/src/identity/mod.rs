@@ -7,6 +7,8 @@
 
 #[cfg(not(target_family = "wasm"))]
 mod batch;
+#[cfg(not(target_family = "wasm"))]
+mod comb;
 #[cfg(any(test, target_family = "wasm"))]
 mod untabled;
 
@@ -55,6 +57,10 @@ fn verify_each(identity: &(impl Identity + ?Sized), batch: &[SignedHash]) -> Vec
     batch.iter().map(|signed| identity.verify(&signed.key, &signed.hash, &signed.signature)).collect()
 }
 
+fn verify_alone(SignedHash { key, hash, signature }: &SignedHash) -> bool {
+    VerificationKey::try_from(key.0).is_ok_and(|key| key.verify(&signature.0.into(), hash).is_ok())
+}
+
 /// A device key pair.
 #[derive(Clone)]
 pub struct Ed25519(SigningKey);
@@ -82,11 +88,16 @@ impl Identity for Ed25519 {
     }
 
     fn verify(&self, key: &DeviceKey, message: &[u8; 32], signature: &Signature) -> bool {
-        VerificationKey::try_from(key.0)
-            .is_ok_and(|key| key.verify(&ed25519_zebra::Signature::from(signature.0), message).is_ok())
+        let signed = SignedHash { key: *key, hash: *message, signature: *signature };
+        #[cfg(not(target_family = "wasm"))]
+        return comb::COMBS
+            .verify(&signed)
+            .unwrap_or_else(|| verify_alone(&signed).then(|| comb::COMBS.note_valid(key)).is_some());
+        // Pages have neither tables nor batches, which keeps their download small.
+        #[cfg(target_family = "wasm")]
+        verify_alone(&signed)
     }
 
-    // Pages verify one by one, which keeps their download small.
     #[cfg(not(target_family = "wasm"))]
     fn verify_batch(&self, batch: &[SignedHash]) -> Vec<bool> {
         // A failed batch does not show which signature is invalid.
@@ -227,8 +238,10 @@ mod tests {
         };
         let is_valid = |key, signature| {
             let honest = SignedHash { key: device.device(), hash: [8; 32], signature: device.sign(&[8; 32]) };
-            let alone = device.verify(&key, &[9; 32], &signature);
-            assert_eq!(batch::all_valid(&[honest, SignedHash { key, hash: [9; 32], signature }]), alone);
+            let crafted = SignedHash { key, hash: [9; 32], signature };
+            let alone = verify_alone(&crafted);
+            assert_eq!(batch::all_valid(&[honest, crafted]), alone);
+            assert_eq!(comb::tests::verify_with_table(&crafted), Some(alone));
             alone
         };
         // Zero encodes a point of order four. Only a verifier that multiplies by the cofactor always accepts it.

@@ -18,7 +18,8 @@ pub(crate) fn signing() -> Measures {
     let each = |seconds: f64| seconds * 1e6 / TIMES as f64;
     let (signatures, signing) =
         cpu(|| messages.iter().map(|message| identity.sign(message)).collect::<Vec<_>>());
-    let (sound, checking) = cpu(|| {
+    // A key gets a table after some signatures.
+    let (sound, busy) = cpu(|| {
         let signed = messages.iter().zip(&signatures);
         signed.filter(|(message, signature)| identity.verify(&device, message, signature)).count()
     });
@@ -34,7 +35,8 @@ pub(crate) fn signing() -> Measures {
     });
     Measures::default()
         .with("sign us", each(signing))
-        .with("check us", each(checking))
+        .with("check us", first_signature() * 1e6)
+        .with("busy us", each(busy))
         .with("hash us", each(hashing))
         .with("leaf us", leaf() * 1e6)
         .with("batch us", batch() * 1e6)
@@ -49,13 +51,24 @@ fn leaf() -> f64 {
     seconds / f64::from(TIMES)
 }
 
+fn signed(id: u64) -> SignedHash {
+    let device = Ed25519::from_seed(secret(id));
+    SignedHash { key: device.device(), hash: [7; 32], signature: device.sign(&[7; 32]) }
+}
+
+/// The seconds to verify the first signature of a device.
+fn first_signature() -> f64 {
+    const TIMES: u32 = 2000;
+    let all: Vec<_> = (100..100 + u64::from(TIMES)).map(signed).collect();
+    let identity = Ed25519::from_seed(secret(1));
+    let (sound, seconds) = cpu(|| all.iter().all(|it| identity.verify(&it.key, &it.hash, &it.signature)));
+    assert!(sound, "own signatures are sound");
+    seconds / f64::from(TIMES)
+}
+
 /// The seconds to verify the signatures of 15 devices at once, as the merge of W3 does.
 fn batch() -> f64 {
     const TIMES: u32 = 100;
-    let signed = |id| {
-        let device = Ed25519::from_seed(secret(id));
-        SignedHash { key: device.device(), hash: [7; 32], signature: device.sign(&[7; 32]) }
-    };
     let (batch, identity): (Vec<_>, _) = ((2..=16).map(signed).collect(), Ed25519::from_seed(secret(1)));
     let (sound, seconds) = cpu(|| (0..TIMES).all(|_| identity.verify_batch(black_box(&batch)) == [true; 15]));
     assert!(sound, "own signatures are sound");

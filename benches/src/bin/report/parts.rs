@@ -1,7 +1,5 @@
 //! Work that the sync protocol requires of any engine. The time of these parts is a lower bound for a workload.
 
-use crate::run::Outcomes;
-
 /// A step that is measured alone, in the same run.
 #[derive(Clone, Copy)]
 pub(crate) struct Part {
@@ -17,6 +15,7 @@ pub(crate) type Parts = &'static [(u32, Part)];
 
 pub(crate) const SIGN: Part = of_signing("sign", "sign us");
 pub(crate) const VERIFY: Part = of_signing("verify", "check us");
+pub(crate) const VERIFY_BUSY: Part = of_signing("verify a busy key", "busy us");
 pub(crate) const LEAF: Part = of_signing("hash a leaf", "leaf us");
 pub(crate) const BATCH: Part = of_signing("verify 15 signatures in a batch", "batch us");
 pub(crate) const ECHO: Part =
@@ -27,11 +26,11 @@ const fn of_signing(label: &'static str, name: &'static str) -> Part {
 }
 
 /// Lists the parts, and adds their milliseconds. Returns `None` if there are none, or one was not measured.
-pub(crate) fn sum(parts: Parts, outcomes: &Outcomes) -> Option<(String, f64)> {
+pub(crate) fn sum(parts: Parts, figure: impl Fn([&str; 3]) -> Option<f64>) -> Option<(String, f64)> {
     let (mut labels, mut total) = (Vec::new(), 0.0);
-    for (count, Part { label, source: [case, contender, name], unit }) in parts {
+    for (count, Part { label, source, unit }) in parts {
         labels.push(format!("{count} x {label}"));
-        total += f64::from(*count) * unit * outcomes.figure(case, contender, name)?;
+        total += f64::from(*count) * unit * figure(*source)?;
     }
     (!parts.is_empty()).then(|| (labels.join(", "), total))
 }

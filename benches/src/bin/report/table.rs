@@ -177,7 +177,8 @@ fn summary(sections: &[Section], outcomes: &Outcomes) -> String {
 
 fn lower_bounds(sections: &[Section], outcomes: &Outcomes) -> String {
     let rows = goals(sections).filter_map(|(section, case, metric)| {
-        let (parts, least) = crate::parts::sum(metric.parts, outcomes)?;
+        let (parts, least) =
+            crate::parts::sum(metric.parts, |[case, who, name]| outcomes.figure(case, who, name))?;
         let goal = metric.goal.bound(metric.better, (case, metric.name), outcomes)?;
         let figure = outcomes.figure(&case.key(), metric.who, metric.name)?;
         let times = [least, goal, figure].map(human).join(" | ");

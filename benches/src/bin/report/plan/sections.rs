@@ -5,7 +5,7 @@ use super::{
 };
 use crate::goal::Better::{Less, More};
 use crate::goal::Goal::{self, Figure, Steady, Times};
-use crate::parts::{BATCH, ECHO, LEAF, Parts, SIGN, VERIFY};
+use crate::parts::{BATCH, ECHO, LEAF, Parts, SIGN, VERIFY, VERIFY_BUSY};
 
 /// Returns all workloads, in the order of the report.
 pub(crate) fn sections() -> Vec<Section> {
@@ -448,7 +448,7 @@ fn live() -> Section {
             metrics: vec![
                 metric("p50 ms", "p50 ms", Less, Figure(0.4))
                     .of(MEMORY)
-                    .needs(&[(2, SIGN), (2, VERIFY), (1, ECHO)])
+                    .needs(&[(2, SIGN), (2, VERIFY_BUSY), (1, ECHO)])
                     .why(why),
                 metric("p99 ms", "p99 ms", Less, Times(4.0, "libp2p")).of(MEMORY).why(why),
             ],
@@ -468,6 +468,7 @@ fn signing() -> Section {
             metrics: vec![
                 metric("sign us", "sign", Less, Goal::None),
                 metric("check us", "verify", Less, Goal::None),
+                metric("busy us", "verify a busy key", Less, Goal::None),
                 metric("hash us", "hash a row", Less, Goal::None),
                 metric("leaf us", "hash a leaf of 256 rows", Less, Goal::None),
                 metric("batch us", "verify 15 signatures in a batch", Less, Goal::None),
