@@ -11,9 +11,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::error::ChangedPage;
-use super::length::PAGE_BYTES;
 use super::place::owners_file;
 
+/// A file is one page of header, and then the pages of redb.
+pub(super) const PAGE_BYTES: u64 = 4096;
 const FORMAT: u8 = 1;
 /// Verifying a shorter file takes a few milliseconds, so its checksums are not saved.
 const SAVED_FROM_BYTES: u64 = 4 << 20;

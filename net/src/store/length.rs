@@ -7,10 +7,8 @@ use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::OpenOptions;
+use super::checksums::PAGE_BYTES;
 use super::disk::Disk;
-
-/// A file is one page of header, and then the pages of redb.
-pub(super) const PAGE_BYTES: u64 = 4096;
 
 /// Opening rounds up such a length. A shorter file gains little, and redb grows a longer one in regions of 4 GiB.
 const ROUNDED_BYTES: RangeInclusive<u64> = 8 << 20..=4 << 30;

@@ -11,7 +11,6 @@ use wasm_bindgen::JsValue;
 use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::rows::{self, DocumentRows, Snapshot, Thrown};
-use crate::text::place;
 
 /// An Automerge document. Text positions count UTF-16 units, as JavaScript's strings do.
 #[wasm_bindgen]
@@ -141,4 +140,14 @@ impl Document {
 /// Parses a version string from the app.
 pub(crate) fn parse(version: &str) -> Result<Version> {
     version.parse().map_err(|_| fail("DATA", "this names no version: use what `version` and `history` gave"))
+}
+
+/// Converts a JavaScript number to a position.
+pub(crate) fn place(number: &JsValue) -> Result<usize> {
+    let number = number.as_f64().unwrap_or(f64::NAN);
+    if number.trunc() == number && (0.0..4_294_967_296.0).contains(&number) {
+        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it was looked at")]
+        return Ok(number as usize);
+    }
+    Err(fail("DATA", "a position in a text or a list is a whole number from 0 on"))
 }

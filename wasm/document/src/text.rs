@@ -11,7 +11,7 @@ use rejoin_js::{Result, fail};
 use wasm_bindgen::prelude::wasm_bindgen;
 use wasm_bindgen::{JsCast, JsValue};
 
-use crate::document::{Document, parse, thrown};
+use crate::document::{Document, parse, place, thrown};
 use crate::rows::Thrown;
 
 #[wasm_bindgen(typescript_custom_section)]
@@ -167,14 +167,4 @@ impl Document {
         let text = text.ok_or_else(|| fail("DATA", "there is no text yet: write one first"))?;
         Ok((doc, text))
     }
-}
-
-/// Converts a JavaScript number to a position.
-pub fn place(number: &JsValue) -> Result<usize> {
-    let number = number.as_f64().unwrap_or(f64::NAN);
-    if number.trunc() == number && (0.0..4_294_967_296.0).contains(&number) {
-        #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "it was looked at")]
-        return Ok(number as usize);
-    }
-    Err(fail("DATA", "a position in a text or a list is a whole number from 0 on"))
 }

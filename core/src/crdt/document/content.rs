@@ -4,9 +4,11 @@ use alloc::string::{String, ToString};
 use alloc::vec::Vec;
 
 use automerge::transaction::{Transactable, Transaction};
-use automerge::{Automerge, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, Value as Shown, ValueRef};
+use automerge::{
+    Automerge, ObjId, ObjType, Prop, ROOT, ReadDoc, ScalarValue, TextEncoding, Value as Shown, ValueRef,
+};
 
-use super::wrong;
+use super::{Splice, wrong};
 use crate::gather::gather;
 use crate::limits::{PATH_DEPTH, VALUE_DEPTH};
 use crate::row::DataError;
@@ -209,4 +211,19 @@ pub(super) fn insert_value(
     }
     let object = tx.insert_object(at, index, put.kind())?;
     put.fill(tx, &object)
+}
+
+/// Applies one edit to a text, if it lies within the text and splits no character.
+pub(super) fn splice_text(tx: &mut Transaction<'_>, text: &ObjId, step: &Splice) -> Result<(), DataError> {
+    let (at, delete, length) = (step.at, step.delete, tx.length(text));
+    if at.checked_add(delete).is_none_or(|end| end > length) {
+        let end = at.saturating_add(delete);
+        return Err(wrong(std::format!("the text ends at {length}, but the edit reaches position {end}")));
+    }
+    // At an older version each check scans the text, and a count of characters cannot split one.
+    if tx.text_encoding() != TextEncoding::UnicodeCodePoint {
+        [at, at + delete].into_iter().try_for_each(|place| check_place(tx, text, place))?;
+    }
+    let delete = isize::try_from(delete).unwrap_or(isize::MAX);
+    Ok(tx.splice_text(text, at, delete, &step.insert)?)
 }

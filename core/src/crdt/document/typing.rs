@@ -4,9 +4,10 @@ use alloc::string::{String, ToString};
 use alloc::vec;
 use alloc::vec::Vec;
 
-use automerge::transaction::{CommitOptions, Transactable, Transaction};
-use automerge::{Automerge, ChangeHash, ObjId, ObjType, PatchLog, ROOT, ReadDoc, TextEncoding, Value};
+use automerge::transaction::{CommitOptions, Transaction};
+use automerge::{Automerge, ChangeHash, ObjId, ObjType, PatchLog, ROOT, ReadDoc, Value};
 
+use super::content::splice_text;
 use super::edit::seconds;
 use super::update::update;
 use super::version::check_known;
@@ -109,20 +110,6 @@ impl Loaded {
         rows.note_edit(self.view.object().row(&[&tag.as_bytes()[..4], &hash.0].concat()).ok());
         Ok(Some(hash))
     }
-}
-
-pub(super) fn splice_text(tx: &mut Transaction<'_>, text: &ObjId, step: &Splice) -> Result<(), DataError> {
-    let (at, delete, length) = (step.at, step.delete, tx.length(text));
-    if at.checked_add(delete).is_none_or(|end| end > length) {
-        let end = at.saturating_add(delete);
-        return Err(wrong(std::format!("the text ends at {length}, but the edit reaches position {end}")));
-    }
-    // At an older version each check scans the text, and a count of characters cannot split one.
-    if tx.text_encoding() != TextEncoding::UnicodeCodePoint {
-        [at, at + delete].into_iter().try_for_each(|place| content::check_place(tx, text, place))?;
-    }
-    let delete = isize::try_from(delete).unwrap_or(isize::MAX);
-    Ok(tx.splice_text(text, at, delete, &step.insert)?)
 }
 
 /// The text that a path led to at a version. Fails if the version is unknown.

@@ -7,7 +7,7 @@ use automerge::transaction::{Transactable, Transaction};
 use automerge::{ObjId, ReadDoc, TextEncoding};
 
 use super::Splice;
-use super::typing::splice_text;
+use super::content::splice_text;
 use crate::crdt::text::{EDITS, Unit, hunks};
 use crate::row::DataError;
 
