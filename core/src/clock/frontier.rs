@@ -38,7 +38,9 @@ impl Frontier {
     }
 
     /// Adds the last dot of a delta and removes its dependencies. With `covers_all`, the delta depends on the whole frontier.
-    pub fn advance(&mut self, last: Dot, previous: u64, deps: &[Dot], covers_all: bool) {
+    ///
+    /// A delta always depends on its author's previous one, so the seq of that is not needed.
+    pub fn advance(&mut self, last: Dot, _previous: u64, deps: &[Dot], covers_all: bool) {
         if covers_all {
             self.0.clear();
         }
@@ -46,10 +48,6 @@ impl Frontier {
             if self.contains(dep) {
                 self.0.remove(&dep.replica);
             }
-        }
-        // A delta always depends on its author's previous delta, even if it does not list it.
-        if self.0.get(&last.replica).is_some_and(|seq| *seq <= previous) {
-            self.0.remove(&last.replica);
         }
         self.0.insert(last.replica, last.seq);
     }

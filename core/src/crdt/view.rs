@@ -198,7 +198,7 @@ pub(super) fn payload_of(value: &Value) -> Result<Payload, DataError> {
 #[inline]
 fn write_short_payload(value: &Value, payload: &mut Payload) -> Option<()> {
     let (tag, content) = flat(value)?;
-    payload.assign(&[&[tag, i8::try_from(content.len()).ok()?.cast_unsigned()], content])
+    payload.assign(&[&[tag], &[i8::try_from(content.len()).ok()?.cast_unsigned()], content])
 }
 
 /// Adds an expiry time to a payload, `time_to_live` from now.

@@ -22,7 +22,7 @@ use crate::replica::reader::Reader;
 use crate::replica::space::Space;
 use crate::replica::transaction::Transaction;
 use crate::row::{
-    Act, DELTA_FIELDS, Delta, DeltaStart, Deps, Did, DotRuns, Entry, Kind, Name, Named, TEXT_MARK, Wrote,
+    Act, DELTA_FIELDS, Delta, DeltaStart, Deps, Did, DotRuns, Kind, Name, Named, TEXT_MARK, Wrote,
     chain_after, killed_bytes, write_put,
 };
 use crate::state::meta::Incarnation;
@@ -305,11 +305,10 @@ impl<S: Store> Space<S> {
                     self.own.published.overwritten.entry(key.clone()).or_default().push(overwrite);
                 }
             }
-            let Some(payload) = staged.payload.take() else {
-                self.overlay.replace_row(*row, None);
+            self.overlay.replace_row(*row, dot, pending.timestamp, &mut staged.payload);
+            if staged.payload.is_none() {
                 continue;
-            };
-            self.overlay.replace_row(*row, Some(Entry::unhashed(dot, pending.timestamp, payload)));
+            }
             if let Some((offset, kill)) = pending.offset(&dot).zip(replaced) {
                 pending.set_replaced(offset, kill);
             }

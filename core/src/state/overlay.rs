@@ -6,6 +6,7 @@
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
+use crate::clock::Timestamp;
 use crate::gather::push_with;
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::{Entry, Payload, RowKey, VisitRows, content_hashes};
@@ -386,15 +387,22 @@ impl<S: Store> Overlay<S> {
         Some(replaced)
     }
 
-    /// Replaces all entries of a loaded row with a pending local entry, which has no hash yet, or with none.
+    /// Replaces all entries of a loaded row with a pending local entry, which has no hash yet. Takes the payload, if there is one.
     #[inline]
-    pub(crate) fn replace_row(&mut self, number: u32, entry: Option<Entry>) {
+    pub(crate) fn replace_row(
+        &mut self,
+        number: u32,
+        dot: Dot,
+        time: Timestamp,
+        payload: &mut Option<Payload>,
+    ) {
         for at in 0..self.live(number).len() {
             self.kill_dot(self.live(number)[at].dot);
         }
-        let Some(entry) = entry else { return self.set_row(number, Row::Empty, false) };
-        self.pending.push(entry.dot, number);
-        self.set_entry(number, entry, true);
+        let Some(payload) = payload else { return self.set_row(number, Row::Empty, false) };
+        self.pending.push(dot, number);
+        let is_listed = self.indexes.may_list(payload);
+        self.set_entry(number, is_listed, true, || Entry::unhashed(dot, time, core::mem::take(payload)));
     }
 
     /// Computes the hashes of the live pending entries, and adds their dots to the layer. Returns them as puts.
@@ -425,7 +433,9 @@ impl<S: Store> Overlay<S> {
                 self.unload(rows);
                 return Ok(Some(number).filter(|number| (*number as usize) < rows));
             }
-            Err(_) if live.is_empty() => self.set_entry(number, entry, false),
+            Err(_) if live.is_empty() => {
+                self.set_entry(number, self.indexes.may_list(&entry.payload), false, || entry)
+            }
             Err(at) => self.set_row(number, Row::Many([&live[..at], &[entry], &live[at..]].concat()), false),
         }
         self.open.put_dot(dot, number);
@@ -462,9 +472,9 @@ impl<S: Store> Overlay<S> {
 
     /// Makes an entry the only one of its row. Most are new rows that no index lists.
     #[inline]
-    fn set_entry(&mut self, number: u32, entry: Entry, is_unhashed: bool) {
-        if !self.live(number).is_empty() || self.indexes.may_list(&entry.payload) {
-            return self.set_row(number, Row::One(entry), is_unhashed);
+    fn set_entry(&mut self, number: u32, is_listed: bool, is_unhashed: bool, entry: impl FnOnce() -> Entry) {
+        if !self.live(number).is_empty() || is_listed {
+            return self.set_row(number, Row::One(entry()), is_unhashed);
         }
         self.recent.push(self.open.rows.key(number));
         let slot = self.open.fill_row(number, entry);

@@ -35,6 +35,7 @@ struct Place {
 impl Place {
     fn append(bytes: &mut Vec<u8>, (key, value): KeyChange<'_>) -> Self {
         let start = bytes.len();
+        bytes.reserve(key.len() + value.map_or(0, <[u8]>::len));
         bytes.extend_from_slice(key);
         bytes.extend_from_slice(value.unwrap_or_default());
         Self { start, key_end: start + key.len(), end: bytes.len(), removes: value.is_none() }

@@ -187,11 +187,11 @@ impl Layer {
 
     /// A faster [`Layer::set_row`] for an empty row.
     #[inline]
-    pub(crate) fn fill_row(&mut self, number: u32, entry: Entry) -> &mut Slot {
+    pub(crate) fn fill_row(&mut self, number: u32, entry: impl FnOnce() -> Entry) -> &mut Slot {
         let slot = &mut self.rows[number];
-        self.bytes += row_bytes(core::slice::from_ref(&entry)) - row_bytes(&[]);
         let Row::Empty = slot.row else { unreachable!("the row is empty") };
-        slot.row = Row::One(entry);
+        slot.row = Row::One(entry());
+        self.bytes += row_bytes(&slot.row) - row_bytes(&[]);
         slot
     }
 

@@ -199,7 +199,7 @@ fn overwritten_rows_leave_one_spare_record_and_a_wrong_hint_changes_no_data() {
             let (key, entry) = (row_key(row), entry(row, round, row.into(), 0));
             let number = layer.add_row(layer.rows.find(&key).unwrap_err(), &key);
             layer.put_dot(entry.dot, number);
-            layer.fill_row(number, entry).has_existed = has_existed;
+            layer.fill_row(number, || entry).has_existed = has_existed;
         }
         Commit { id: 0, changes: Changes::of(Arc::new(layer)), merge: None }
     };
