@@ -16,6 +16,8 @@ pub(crate) type Parts = &'static [(u32, Part)];
 pub(crate) const SIGN: Part = of_signing("sign", "sign us");
 pub(crate) const VERIFY: Part = of_signing("verify", "check us");
 pub(crate) const VERIFY_BUSY: Part = of_signing("verify a busy key", "busy us");
+/// A link is longer than a row, and cannot be hashed together with the next one.
+pub(crate) const LINK: Part = of_signing("hash a link of a chain", "hash us");
 pub(crate) const LEAF: Part = of_signing("hash a leaf", "leaf us");
 pub(crate) const BATCH: Part = of_signing("verify 15 signatures in a batch", "batch us");
 pub(crate) const ECHO: Part =

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::goal::Better::{Less, More};
 use crate::goal::Goal::{self, Figure, Steady, Times};
-use crate::parts::{BATCH, ECHO, LEAF, Parts, SIGN, VERIFY, VERIFY_BUSY};
+use crate::parts::{BATCH, ECHO, LEAF, LINK, Parts, SIGN, VERIFY, VERIFY_BUSY};
 
 /// Returns all workloads, in the order of the report.
 pub(crate) fn sections() -> Vec<Section> {
@@ -105,7 +105,7 @@ fn counter() -> Section {
                 metric("increments/s", "increments/s", More, Times(2.5, "yrs")).why(
                     "each increment reads and rewrites its row in memory; group commit only saves disk writes and signatures",
                 ),
-                metric("merge ms", "merge ms", Less, Figure(0.8)).needs(&[(1, BATCH)])
+                metric("merge ms", "merge ms", Less, Figure(0.8)).needs(&[(1, BATCH), (150, LINK)])
                     .why("15 signatures are verified in one batch, and 150 published commits are applied"),
                 metric("merge ms", "merge ms", Less, Figure(0.05)).of(ALONE).why(
                     "each of the 15 merges reads a value that is no longer in the CPU caches",
@@ -142,8 +142,10 @@ fn few_writers() -> Section {
         };
         // Each side hashes the leaves that the other side has changed. 100,000 rows fill 390 leaves.
         let (cpu, parts): (_, Parts) = match (changed, rows) {
-            (10, 100_000) if values == "hex" => (Times(0.2, "yrs"), &[(2, VERIFY), (2 * 10, LEAF)]),
-            (1000, _) => (Times(0.8, "yrs"), &[(2, VERIFY), (2 * 390, LEAF)]),
+            (10, 100_000) if values == "hex" => {
+                (Times(0.2, "yrs"), &[(2, VERIFY), (2 * 10, LEAF), (2 * 10, LINK)])
+            }
+            (1000, _) => (Times(0.8, "yrs"), &[(2, VERIFY), (2 * 390, LEAF), (2 * 1000, LINK)]),
             _ => (Goal::None, &[]),
         };
         Case {
