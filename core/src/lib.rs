@@ -8,7 +8,7 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`id`], [`limits`], [`error`], [`planted`], [`resilience`], `gather`, `sort` | ids, bounds, injected faults; failure detector, backoff, circuit breaker |
+//! | [`id`], [`limits`], [`error`], [`planted`], [`resilience`], `gather`, `lanes`, `sort` | ids, hashes, bounds, injected faults; failure detector, backoff, circuit breaker |
 //! | [`codec`] | bounded, canonical bytes |
 //! | [`identity`] | device keys and signatures |
 //! | [`clock`] | version vectors, the frontier, Lamport and hybrid logical clocks |
@@ -43,6 +43,8 @@ mod gather;
 pub mod id;
 pub mod identity;
 mod inspect;
+#[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
+mod lanes;
 #[cfg(any(test, feature = "laws"))]
 pub mod laws;
 pub mod limits;

@@ -10,7 +10,7 @@ use crate::tree::{File, Finding, places, plant};
 
 /// The modules of core, lowest first. Those of one layer may use one another unless [`BANS`] says otherwise.
 const LAYERS: &[&[&str]] = &[
-    &["id", "limits", "error", "planted", "gather", "sort", "resilience"],
+    &["id", "limits", "error", "planted", "gather", "lanes", "sort", "resilience"],
     &["codec"],
     &["identity"],
     &["clock"],

@@ -193,14 +193,14 @@ pub(crate) fn content_hashes<'a>(
     mut entries: impl ExactSizeIterator<Item = (&'a RowKey, Dot, Timestamp, &'a [u8])>,
 ) -> Vec<ContentHash> {
     #[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
-    if let Some(hashes) = super::lanes::hash_all(entries.len(), &mut |bytes| {
+    if let Some(hashes) = crate::lanes::hash_all(entries.len(), &mut |bytes| {
         let (key, dot, time, payload) = entries.next().expect("it is asked once for each entry");
         crate::id::write_domain(domain::CONTENT, bytes);
         bytes.extend_from_slice(&fixed_part(key, &dot, time));
         bytes.extend_from_slice(key.as_bytes());
         bytes.extend_from_slice(payload);
     }) {
-        return hashes;
+        return hashes.into_iter().map(ContentHash).collect();
     }
     entries.by_ref().map(|(key, dot, time, payload)| content_hash(key, &dot, time, payload)).collect()
 }

@@ -17,8 +17,6 @@ mod dot_set;
 mod entry;
 pub(crate) mod expiry;
 mod key;
-#[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
-mod lanes;
 mod memory;
 pub mod merge;
 mod part;

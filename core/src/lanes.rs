@@ -1,24 +1,27 @@
-//! BLAKE3 of many short messages, eight at a time with AVX2. This module has the only `unsafe` block of rejoin.
+//! BLAKE3 in eight lanes with AVX2: of many short messages, or of the chunks of one. This module has the only `unsafe` code of rejoin.
 //!
-//! One compression is a chain of dependent steps, so the processor mostly waits. Here each step runs on eight messages.
-//! The `blake3` crate does that only for whole blocks.
+//! One compression is a chain of dependent steps, so the processor mostly waits. Here each step runs on eight blocks.
+//! The `blake3` crate does that only for whole chunks, and only for 2, 4, 8 or 16 of them.
 //! The algorithm and its constants are from the BLAKE3 specification (O'Connor, Aumasson, Neves and Wilcox-O'Hearn, 2020).
 
 use alloc::vec::Vec;
 use core::arch::x86_64::{
-    __m256i, _mm256_add_epi32 as add, _mm256_blendv_epi8, _mm256_cmpeq_epi32, _mm256_extract_epi64,
-    _mm256_or_si256, _mm256_permute2x128_si256, _mm256_set1_epi32, _mm256_setr_epi32, _mm256_setr_epi64x,
-    _mm256_shuffle_epi8, _mm256_slli_epi32, _mm256_srli_epi32, _mm256_unpackhi_epi32, _mm256_unpackhi_epi64,
-    _mm256_unpacklo_epi32, _mm256_unpacklo_epi64, _mm256_xor_si256 as xor,
+    __m256i, _mm256_add_epi32 as add, _mm256_blendv_epi8, _mm256_cmpeq_epi32,
+    _mm256_extract_epi64 as extract, _mm256_or_si256, _mm256_permute2x128_si256, _mm256_set1_epi32,
+    _mm256_setr_epi32, _mm256_setr_epi64x, _mm256_shuffle_epi8, _mm256_slli_epi32, _mm256_srli_epi32,
+    _mm256_unpackhi_epi32, _mm256_unpackhi_epi64, _mm256_unpacklo_epi32, _mm256_unpacklo_epi64,
+    _mm256_xor_si256 as xor,
 };
 use core::hint::black_box;
 
-use crate::id::{ContentHash, cut};
+use blake3::CHUNK_LEN;
+use blake3::hazmat::{ChainingValue, Mode, merge_subtrees_non_root, merge_subtrees_root};
 
 cpufeatures::new!(avx2, "avx2");
 
 const LANES: usize = 8;
 const BLOCK: usize = blake3::BLOCK_LEN;
+const CHUNK_BLOCKS: usize = CHUNK_LEN / BLOCK;
 
 const IV: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
@@ -39,10 +42,21 @@ const ROTATIONS: [[u32; 4]; 2] = [
     [0x0003_0201, 0x0407_0605, 0x080b_0a09, 0x0c0f_0e0d],
 ];
 const CHUNK_START: u32 = 1;
-const CHUNK_END_AND_ROOT: u32 = 2 | 8;
+const CHUNK_END: u32 = 2;
+const ROOT: u32 = 8;
 
 /// Eight words, each for all lanes.
 type Words = [__m256i; 8];
+
+/// The input of one compression in one lane.
+struct Block<'a> {
+    bytes: &'a [u8; BLOCK],
+    /// The bytes after this many are zeros.
+    length: usize,
+    /// The number of its chunk in the message.
+    chunk: usize,
+    flags: u32,
+}
 
 /// A message that is being hashed.
 #[derive(Default)]
@@ -59,15 +73,15 @@ struct Lane {
 /// Returns `None`, and never calls `write`, if the processor lacks AVX2 or if there are only a few messages.
 #[allow(unsafe_code, reason = "safe code cannot choose instructions at run time")]
 #[inline]
-pub(super) fn hash_all(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Option<Vec<ContentHash>> {
+pub(crate) fn hash_all(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Option<Vec<[u8; 16]>> {
     // SAFETY: `in_lanes` is a safe function that only requires AVX2, and `avx2::get` has just confirmed it.
     (count >= 4 * LANES && avx2::get()).then(|| unsafe { in_lanes(count, write) })
 }
 
 #[target_feature(enable = "avx2")]
-fn in_lanes(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Vec<ContentHash> {
-    let alone = |message: &[u8]| ContentHash(cut(blake3::hash(message).as_bytes()));
-    let (mut hashes, mut numbers) = (alloc::vec![ContentHash([0; 16]); count], 0..count);
+fn in_lanes(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Vec<[u8; 16]> {
+    let alone = |message: &[u8]| cut(blake3::hash(message).as_bytes());
+    let (mut hashes, mut numbers) = (alloc::vec![[0; 16]; count], 0..count);
     let mut lanes: [Lane; LANES] = Default::default();
     let mut state = [all(0); 8];
     'full: loop {
@@ -76,16 +90,15 @@ fn in_lanes(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Vec<ContentHas
                 let Some(number) = numbers.next() else { break 'full };
                 lane.begin(number, write);
                 // A longer message is a tree of chunks, and an empty one has no block.
-                if !(1..=blake3::CHUNK_LEN).contains(&lane.length) {
+                if !(1..=CHUNK_LEN).contains(&lane.length) {
                     (hashes[number], lane.done) = (alone(lane.message()), lane.length);
                 }
             }
         }
-        state = compress(state, &lanes);
+        state = compress(state, |at| lanes[at].block());
         for (lane, words) in lanes.iter_mut().zip(transpose(state)) {
             lane.done += BLOCK;
-            let halves = [_mm256_extract_epi64::<0>(words), _mm256_extract_epi64::<1>(words)];
-            hashes[lane.number] = ContentHash(cut(halves.map(i64::to_le_bytes).as_flattened()));
+            hashes[lane.number] = cut(&store(words));
         }
     }
     // Too few messages are left to fill the lanes.
@@ -112,31 +125,82 @@ impl Lane {
         self.bytes.extend_from_slice(&[0; BLOCK]);
     }
 
-    fn block_length(&self) -> u32 {
-        u32::try_from(BLOCK.min(self.length - self.done)).expect("a block is short")
+    #[inline]
+    fn block(&self) -> Block<'_> {
+        let rest = self.length - self.done;
+        Block {
+            bytes: self.bytes[self.done..].first_chunk().expect("zeros follow the message"),
+            length: rest.min(BLOCK),
+            chunk: 0,
+            flags: u32::from(self.done == 0) * CHUNK_START + u32::from(rest <= BLOCK) * (CHUNK_END | ROOT),
+        }
     }
+}
 
-    fn flags(&self) -> u32 {
-        u32::from(self.done == 0) * CHUNK_START
-            + u32::from(self.length - self.done <= BLOCK) * CHUNK_END_AND_ROOT
+/// Hashes a message of five to eight chunks, with a lane for each. Returns `None` for other lengths, or without AVX2.
+#[allow(unsafe_code, reason = "safe code cannot choose instructions at run time")]
+#[inline]
+pub(crate) fn hash_chunks(message: &[u8]) -> Option<[u8; 32]> {
+    let fills_lanes = (LANES / 2 + 1..=LANES).contains(&message.len().div_ceil(CHUNK_LEN));
+    // SAFETY: `chunks_in_lanes` is a safe function that only requires AVX2, and `avx2::get` has just confirmed it.
+    (fills_lanes && avx2::get()).then(|| unsafe { chunks_in_lanes(message) })
+}
+
+#[target_feature(enable = "avx2")]
+fn chunks_in_lanes(message: &[u8]) -> [u8; 32] {
+    let ((whole, rest), mut padded) = (message.as_chunks(), [0; BLOCK]);
+    padded[..rest.len()].copy_from_slice(rest);
+    let last = (message.len() - 1) / BLOCK;
+    let (mut state, mut at_last) = ([all(0); 8], [all(0); 8]);
+    for step in 0..CHUNK_BLOCKS {
+        // A lane that has passed the end of the message repeats `padded`. Its result is not used.
+        state = compress(state, |chunk| {
+            let at = chunk * CHUNK_BLOCKS + step;
+            let (bytes, length) = whole.get(at).map_or((&padded, rest.len()), |bytes| (bytes, BLOCK));
+            let is_end = step == CHUNK_BLOCKS - 1 || at == last;
+            Block {
+                bytes,
+                length,
+                chunk,
+                flags: u32::from(step == 0) * CHUNK_START + u32::from(is_end) * CHUNK_END,
+            }
+        });
+        if step == last % CHUNK_BLOCKS {
+            at_last = state;
+        }
     }
+    let (mut chunks, last) = (transpose(state), last / CHUNK_BLOCKS);
+    chunks[last] = transpose(at_last)[last];
+    let values = chunks.map(|words| store(words));
+    let (left, right) = values[..=last].split_at(LANES / 2);
+    merge_subtrees_root(&subtree(left), &subtree(right), Mode::Hash).into()
+}
+
+/// The chaining value over those of some chunks. The left side of a parent has the largest power of two that leaves a rest.
+fn subtree(chunks: &[ChainingValue]) -> ChainingValue {
+    if let [only] = chunks {
+        return *only;
+    }
+    let (left, right) = chunks.split_at(chunks.len().next_power_of_two() / 2);
+    merge_subtrees_non_root(&subtree(left), &subtree(right), Mode::Hash)
 }
 
 /// Hashes the next block of each lane. Takes and returns the chaining values.
 #[inline]
 #[target_feature(enable = "avx2")]
-fn compress(state: Words, lanes: &[Lane; LANES]) -> Words {
+fn compress<'a>(state: Words, block_of: impl Fn(usize) -> Block<'a>) -> Words {
     let mut halves = [[all(0); 8]; 2];
-    let (mut is_later, mut lengths, mut flags) = ([0; LANES], [0; LANES], [0; LANES]);
-    for (at, lane) in lanes.iter().enumerate() {
-        let block = lane.bytes[lane.done..][..BLOCK].as_chunks().0;
-        (halves[0][at], halves[1][at]) = (load(&block[0]), load(&block[1]));
-        (is_later[at], lengths[at], flags[at]) =
-            (u32::from(lane.done > 0), lane.block_length(), lane.flags());
+    let (mut is_later, mut chunks, mut lengths, mut flags) = ([0; LANES], [0; LANES], [0; LANES], [0; LANES]);
+    let word = |number: usize| u32::try_from(number).expect("messages are short");
+    for at in 0..LANES {
+        let block = block_of(at);
+        let bytes = block.bytes.as_chunks().0;
+        (halves[0][at], halves[1][at]) = (load(&bytes[0]), load(&bytes[1]));
+        (is_later[at], flags[at]) = (!block.flags & CHUNK_START, block.flags);
+        (chunks[at], lengths[at]) = (word(block.chunk), word(block.length));
     }
     let message = [transpose(halves[0]), transpose(halves[1])];
     let (message, is_first) = (message.as_flattened(), _mm256_cmpeq_epi32(vector(is_later), all(0)));
-    // The two words after the constants count chunks, and there is only one.
     let mut words = [all(0); 16];
     for at in 0..8 {
         words[at] = _mm256_blendv_epi8(state[at], all(IV[at]), is_first);
@@ -144,7 +208,7 @@ fn compress(state: Words, lanes: &[Lane; LANES]) -> Words {
     for at in 0..4 {
         words[8 + at] = all(IV[at]);
     }
-    (words[14], words[15]) = (vector(lengths), vector(flags));
+    (words[12], words[14], words[15]) = (vector(chunks), vector(lengths), vector(flags));
     // Without `black_box`, the compiler emits twice as many shuffles.
     let [by_16, by_8] = black_box(ROTATIONS.map(|[a, b, c, d]| vector([a, b, c, d, a, b, c, d])));
     // The specification's function G. Each step runs on four columns or diagonals, so the processor can overlap them.
@@ -211,6 +275,13 @@ fn load(bytes: &[u8; 32]) -> __m256i {
 
 #[inline]
 #[target_feature(enable = "avx2")]
+fn store(words: __m256i) -> [u8; 32] {
+    let parts = [extract::<0>(words), extract::<1>(words), extract::<2>(words), extract::<3>(words)];
+    cut(parts.map(i64::to_le_bytes).as_flattened())
+}
+
+#[inline]
+#[target_feature(enable = "avx2")]
 fn vector(words: [u32; LANES]) -> __m256i {
     let [a, b, c, d, e, f, g, h] = words.map(u32::cast_signed);
     _mm256_setr_epi32(a, b, c, d, e, f, g, h)
@@ -220,6 +291,11 @@ fn vector(words: [u32; LANES]) -> __m256i {
 #[target_feature(enable = "avx2")]
 fn all(word: u32) -> __m256i {
     _mm256_set1_epi32(word.cast_signed())
+}
+
+#[inline]
+fn cut<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    *bytes.first_chunk().expect("it is long enough")
 }
 
 #[cfg(test)]
@@ -237,7 +313,7 @@ mod tests {
         let messages: Vec<_> = lengths.zip(0..).map(message).collect();
         let mut rest = messages.iter();
         let hashes = hash_all(messages.len(), &mut |bytes| bytes.extend_from_slice(rest.next().unwrap()));
-        let wanted = messages.iter().map(|message| ContentHash(cut(blake3::hash(message).as_bytes())));
+        let wanted = messages.iter().map(|message| cut(blake3::hash(message).as_bytes()));
         hashes == (messages.len() >= 4 * LANES && avx2::get()).then(|| wanted.collect())
     }
 
@@ -245,6 +321,16 @@ mod tests {
     fn every_length_has_the_hash_of_the_crate() {
         let lengths = (0..1100).step_by(if cfg!(miri) { 53 } else { 1 });
         assert!(agrees_with_the_crate(lengths.clone().chain(lengths.rev())));
+    }
+
+    #[test]
+    fn every_length_of_several_chunks_has_the_hash_of_the_crate() {
+        let mut bytes = [0; 8 * CHUNK_LEN + 2];
+        blake3::Hasher::new().finalize_xof().fill(&mut bytes);
+        for length in (4 * CHUNK_LEN..=bytes.len()).step_by(if cfg!(miri) { 511 } else { 1 }) {
+            let (message, is_taken) = (&bytes[..length], (4097..=8192).contains(&length) && avx2::get());
+            assert_eq!(hash_chunks(message), is_taken.then(|| blake3::hash(message).into()), "{length}");
+        }
     }
 
     properties! {
