@@ -26,8 +26,14 @@ fn cores() -> usize {
 
 fn processor() -> String {
     let text = std::fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
-    let name = text.lines().find_map(|line| line.strip_prefix("model name"));
-    name.map_or_else(|| "unknown".into(), |name| name.trim_start_matches([':', ' ', '\t']).to_owned())
+    let field = |name: &str| {
+        text.lines()
+            .find_map(|line| line.strip_prefix(name))
+            .map(|rest| rest.trim_start_matches([':', ' ', '\t']))
+    };
+    // Virtual machines report one name for several generations.
+    let family = field("cpu family").map(|family| format!(" (family {family})"));
+    format!("{}{}", field("model name").unwrap_or("unknown"), family.unwrap_or_default())
 }
 
 fn output(program: &str, words: &[&str]) -> String {
