@@ -4,11 +4,12 @@ use std::cell::Cell;
 
 use rejoin::core::crdt::View;
 use rejoin::core::engine::{Transaction, WriteError};
-use rejoin::core::row::Object;
+use rejoin::core::row::{Kind, Object};
 use rejoin::core::{SpaceId, error::KeyError};
 use rejoin::net::replica::Storage;
 use rejoin::{Batch, Commit, Error, Space, Text, TextWriter};
 use wasm_bindgen::JsValue;
+use wasm_bindgen::prelude::wasm_bindgen;
 
 use crate::error::{Result, described, fail, thrown};
 use crate::shown::Shown;
@@ -163,6 +164,12 @@ pub struct At<V> {
     pub space: Space,
     /// The view.
     pub view: V,
+}
+
+/// Throws if no object can have this path.
+#[wasm_bindgen(js_name = checkPath)]
+pub fn check_path(path: &str) -> Result<()> {
+    Object::new(Kind::LWW_MAP, path).map(drop).map_err(|error| thrown(error.into()))
 }
 
 impl<V: View> At<V> {

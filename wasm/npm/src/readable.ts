@@ -1,3 +1,4 @@
+import { RejoinError } from "./errors.js";
 import { nextTask } from "./task.js";
 import { Given } from "./values.js";
 
@@ -73,6 +74,7 @@ export abstract class Source<T> implements Readable<T> {
   }
 
   readonly subscribe = (told: (value: T) => void, options?: SubscribeOptions): (() => void) => {
+    if (typeof told !== "function") throw new RejoinError("VALUE", "subscribe takes a function, as in subscribe(console.log)");
     if (this.#told.size === 0 && !this.#ended) {
       void this.value;
       this.#known = this.#cached;

@@ -1,7 +1,7 @@
 import { RejoinError } from "./errors.js";
 import { Counter, List, Log, LwwMap, OrSet, Register } from "./handles.js";
 import type { Owner } from "./handle.js";
-import type * as raw from "./glue.js";
+import * as raw from "./glue.js";
 import { writing } from "./load.js";
 import type { Presence } from "./presence.js";
 import { Table, type Step } from "./table.js";
@@ -35,6 +35,7 @@ export function fieldsOf(schema: Schema): [string, Field<unknown>][] {
   for (const [path, field] of fields) {
     if (path === "$") throw new RejoinError("NAME", "a field cannot be called $: the space itself is there");
     if (typeof field?.open !== "function") throw new RejoinError("VALUE", `${advice}: check ${path}`);
+    if (field.open !== openPresence) raw.checkPath(path);
   }
   return fields;
 }

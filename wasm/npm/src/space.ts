@@ -280,7 +280,8 @@ export class Space {
   }
 
   #open(schema: Schema): Handles<Schema> & { readonly $: Space } {
-    const handles: Record<string, unknown> = {};
+    // Without a prototype, `__proto__` is a name like any other.
+    const handles = Object.create(null) as Record<string, unknown>;
     const owner = {
       keeping: this.#keeping,
       presence: this.presence,

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-import { counter, list, map, open } from "rejoin";
+import { counter, list, map, open, presence } from "rejoin";
 import { connect, network, settled } from "rejoin/testing";
 
 const schema = { likes: counter(), tasks: map() };
@@ -57,7 +57,7 @@ test("a space cannot be renamed, left or deleted after its database is closed", 
   await assert.rejects(db.delete(board, { force: true }), { code: "CLOSED" });
 });
 
-// Regression: these calls threw a TypeError, some of them after they had created the space.
+// Regression: most of these calls threw a TypeError, and some threw after they had created the space.
 test("a wrong schema is explained, and leaves no space behind", async (t) => {
   const { start, other } = await devices(t);
   const [db, ticket] = [await start(), await (await other.create(schema)).$.ticket()];
@@ -66,6 +66,8 @@ test("a wrong schema is explained, and leaves no space behind", async (t) => {
     [{ ...schema, votes: counter }, { code: "VALUE", message: /check votes/ }],
     [{ votes: null }, { code: "VALUE", message: /check votes/ }],
     [{ $: counter() }, { code: "NAME" }],
+    [{ "": counter() }, { code: "DATA", message: /non-empty names/ }],
+    [{ ["x".repeat(1023)]: map() }, { code: "DATA", message: /at most 1024 bytes/ }],
   ];
   for (const [fields, error] of wrong) {
     await assert.rejects(db.create(fields), error);
@@ -74,6 +76,20 @@ test("a wrong schema is explained, and leaves no space behind", async (t) => {
     assert.throws(() => other.space("space", fields), error);
   }
   assert.deepEqual(names(db), []);
+});
+
+// Regression: the handle of `__proto__` became the prototype of the board, and was lost.
+test("a field may have the name of any path, and presence needs no path", async (t) => {
+  const board = await (await (await devices(t)).start()).create({ ["__proto__"]: counter(), "": presence() });
+  await board["__proto__"].add(2);
+  assert.deepEqual([Object.keys(board), board["__proto__"].value], [["__proto__", "", "$"], 2]);
+});
+
+// Regression: the call succeeded, and the next change ended the process with an uncaught TypeError.
+test("a subscriber that is not a function is refused at once", async (t) => {
+  const { likes } = await (await (await devices(t)).start()).create(schema);
+  for (const observer of [undefined, { next() {} }]) assert.throws(() => likes.subscribe(observer), { code: "VALUE" });
+  await likes.add();
 });
 
 // Regression: the error said only that the node was closed, although the database was open.
