@@ -169,9 +169,9 @@ pub(super) fn each_letter_keeps_the_last_value_that_was_set_on_it() {
     }
 }
 
-/// The simulator found this: a word that is typed backwards has two runs, and those of its replacement can alternate with them.
+/// The simulator found this: a word that is typed backwards has two runs, and those of its replacement alternated with them.
 #[test]
-fn a_mark_on_a_replaced_word_shows_the_same_on_both_devices() {
+fn a_mark_on_a_replaced_word_does_not_cover_a_part_of_the_new_one() {
     let type_backwards = |device: &mut Device, word: &str| {
         device.restart();
         word.chars().rev().for_each(|letter| device.replace(2..2, &letter.to_string()));
@@ -185,6 +185,5 @@ fn a_mark_on_a_replaced_word_shows_the_same_on_both_devices() {
     ada.merge(&bo);
     bo.merge(&ada);
     assert_eq!((ada.get(), ada.text.spans()), ("a dog".into(), bo.text.spans()));
-    let marked = ada.text.spans().into_iter().find(|span| !span.marks.is_empty()).unwrap();
-    assert!(["do", "g"].contains(&&*marked.text), "{marked:?}");
+    assert!(ada.text.spans().iter().all(|span| span.marks.is_empty()), "{:?}", ada.text.spans());
 }

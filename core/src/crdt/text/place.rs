@@ -30,7 +30,7 @@ pub(super) struct Step {
     pub(super) owner: u32,
     /// Orders the runs of a group. 0 in a run that is named by its content.
     pub(super) turn: i32,
-    /// An even hash of the session. An odd number marks an *annex*: a run without letters or owner, which makes room after another.
+    /// An even hash of the session. An odd number marks an *annex*: a run without letters or owner, which makes room beside another.
     pub(super) session: u32,
 }
 
@@ -170,6 +170,7 @@ impl Gap<'_> {
     fn group(self, name: Step) -> Option<Run> {
         let [low, high] = [self.low, self.high].map(|bound| bound.map_or(&[][..], |at| &at.run[..]));
         let mut path = Cow::Borrowed(&low[..common(low, high)]);
+        let is_own = |step: &Step| step.owner == name.owner;
         while path.len() < DEPTH {
             // Each bound within the run at `path`: its rank there, and its step unless it is a letter of that run.
             let [low, high] = [self.low, self.high].map(|bound| {
@@ -180,6 +181,8 @@ impl Gap<'_> {
             let ranks = match (low, high) {
                 (None, None) => [0; 2],
                 (Some((low, _)), None) => [low + 1, low],
+                // The owner has prepended `low` to its run. Others may insert among the deleted letters between both bounds.
+                (Some((low @ ..0, None)), Some(_)) if path.last().is_some_and(is_own) => [low; 2],
                 (_, Some((high, _))) => [high - 1, high],
             };
             let key = |(rank, step): (i32, Option<Step>)| (rank, step.map(|step| step.owner));
@@ -192,16 +195,26 @@ impl Gap<'_> {
             if let Some(rank) = ranks.into_iter().find(fits) {
                 return Some(joined(&path, &[Step { rank, ..name }]));
             }
-            path.to_mut().push(match (low.and_then(|low| low.1), high.and_then(|high| high.1)) {
-                (Some(low), Some(high)) if low.joins(high) && high.turn < FAR => {
-                    Step { session: low.session | 1, ..low }
-                }
-                (Some(low), _) => Step { turn: FAR, session: u32::MAX, ..low },
-                (None, high) => Step { turn: -FAR, session: 1, ..high? },
-            });
+            path.to_mut().push(annex(low.and_then(|low| low.1), high.and_then(|high| high.1), name.session)?);
         }
         None
     }
+}
+
+/// The annex in which a session inserts between two sibling runs, or beside one.
+///
+/// Within a group, the session stays next to its own run. Devices that still see deleted runs there use other annexes.
+fn annex(low: Option<Step>, high: Option<Step>, session: u32) -> Option<Step> {
+    Some(match low.zip(high).filter(|(low, high)| low.joins(*high)) {
+        Some((_, high)) if high.session == session && session > 0 => Step { session: session - 1, ..high },
+        Some((low, high)) if low.session == session || high.turn < FAR => {
+            Step { session: low.session | 1, ..low }
+        }
+        _ => match low {
+            Some(low) => Step { turn: FAR, session: u32::MAX, ..low },
+            None => Step { turn: -FAR, session: 1, ..high? },
+        },
+    })
 }
 
 impl Step {
