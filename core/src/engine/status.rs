@@ -115,7 +115,7 @@ impl<S: Store> Engine<S> {
 
     /// The commit that makes everything in memory durable. `None` if it is durable already.
     pub fn settles_at(&self) -> Option<u64> {
-        let commit = self.space.settles_at();
+        let commit = self.space.settles_with_feed_at();
         (commit > self.space.durable.generation).then_some(commit)
     }
 

@@ -109,20 +109,33 @@ impl<S: Store> Space<S> {
 
     /// Whether the next commit would be empty.
     fn is_clean(&self) -> bool {
-        !self.is_urgent()
-            && !self.heads.has_changes()
-            && self.overlay.changes().len() == 0
-            && !self.commits.is_own_changed
-            && !self.feed.needs_commit()
-            && !self.intake.side.is_due()
+        !self.has_changes() && !self.feed.needs_commit()
     }
 
-    /// The generation at which everything that is in memory now will be durable.
+    /// Whether changes wait that no commit holds yet. The feed does not count, because the commit in flight may have its changes.
+    fn has_changes(&self) -> bool {
+        self.is_urgent()
+            || self.heads.has_changes()
+            || self.overlay.changes().len() > 0
+            || self.commits.is_own_changed
+            || self.intake.side.is_due()
+    }
+
+    /// The generation at which everything that is in memory now will be durable, except the feed.
     pub(crate) fn settles_at(&self) -> u64 {
+        self.last_generation(self.has_changes())
+    }
+
+    /// Like [`Space::settles_at`], with the feed. That generation may never come, if an earlier commit leaves nothing to save.
+    pub(crate) fn settles_with_feed_at(&self) -> u64 {
+        self.last_generation(!self.is_clean())
+    }
+
+    fn last_generation(&self, needs_commit: bool) -> u64 {
         let is_merge_next =
             self.intake.planned.as_ref().is_some_and(|merge| merge.commit == MergeCommit::Next);
         match &self.commits.in_flight {
-            _ if !self.is_clean() => self.overlay.next_commit() + u64::from(is_merge_next),
+            _ if needs_commit => self.overlay.next_commit() + u64::from(is_merge_next),
             Some(in_flight) => in_flight.durable.generation,
             None => self.durable.generation,
         }

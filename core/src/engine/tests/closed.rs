@@ -1,6 +1,7 @@
 //! Tests that a closed space accepts only changes signed by a writer, whichever peer sends them.
 
 use super::*;
+use crate::feed::Retention;
 use crate::id::DeviceKey;
 use crate::id::RecordId;
 use crate::identity::Identity;
@@ -72,6 +73,25 @@ fn a_reader_forwards_only_signed_deltas() {
         assert!(pair.closed.is_empty());
         assert_eq!(values(&pair.engines[1], 1).len(), usize::from(arrives), "log of {log_bytes}");
     }
+}
+
+/// Regression: the removal waited for a commit after the one that turned the feed on. None came, so the device synced no more.
+#[test]
+fn a_removal_that_arrives_while_the_feed_is_saved_does_not_stop_the_sync() {
+    let mut pair = Pair::new([1, 2].map(|number| member(number, 1 << 20, &[1, 2])));
+    write(&mut pair.engines[0], 1, "a");
+    pair.save();
+    pair.engines[0].keep_feed(Some(Retention { bytes: u64::MAX, millis: u64::MAX }));
+    let Some(Output::Persist(commit)) = pair.engines[0].poll_output() else {
+        panic!("the feed needs a commit")
+    };
+    for engine in &mut pair.engines {
+        let writers = engine.space.permissions.writers.clone().unwrap();
+        engine.admit(Writers { removals: [1; 32], ..writers });
+    }
+    pair.persist(0, &commit);
+    pair.meet(1, |_, _| {});
+    assert_eq!(values(&pair.engines[1], 1), [b"a"]);
 }
 
 /// The log keeps no replaced value of a delta that replaces too much. Writes that waited for one commit shared that limit.

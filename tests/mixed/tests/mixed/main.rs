@@ -37,6 +37,12 @@ fn both_versions_converge() {
     assert!(schedules < SCHEDULES || total.values().all(|count| *count > 0), "some cases never occurred");
 }
 
+/// Regression: a device learned of a removal while it turned its feed on, and never accepted a snapshot again.
+#[test]
+fn a_device_that_turns_its_feed_on_during_a_removal_converges() {
+    Network::run(261_065_796_586);
+}
+
 /// Regression: two replicas wrote one log entry at one place. Only the release shows it twice, and the comparison failed.
 #[test]
 fn a_log_entry_that_the_release_repeats_is_shown_once() {
