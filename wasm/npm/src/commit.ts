@@ -9,7 +9,7 @@ import type { Keeping } from "./home.js";
 export type Quorum = number | "majority" | { readonly peer: string };
 
 /** Formats a quorum for the WebAssembly module. @internal */
-export const said = (quorum: Quorum): string => (typeof quorum === "object" ? quorum.peer : `${quorum}`);
+export const said = (quorum: Quorum): string => `${(quorum as { peer?: string } | null)?.peer ?? quorum}`;
 
 /** The result of a write, which reads already show. Await it to wait until it is stored on this device, or call `confirmed`. */
 export class Commit<T = void> implements PromiseLike<T> {

@@ -207,7 +207,9 @@ export class Db {
   }
 
   #idOf(space: SpaceRef): string {
-    return space instanceof Space ? space.id : (typeof space === "string" ? this.space(space, {}) : space).$.id;
+    const found = space instanceof Space ? space : (typeof space === "string" ? this.space(space, {}) : space)?.$;
+    if (found === undefined) throw new RejoinError("VALUE", "name a space: pass a board, its `$`, or its name");
+    return found.id;
   }
 
   #space(it: raw.Space): Space {

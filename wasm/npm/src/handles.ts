@@ -72,7 +72,7 @@ export class OrSet<T> extends Collection<raw.OrSet, T, readonly T[]> {
   }
 
   /** Some elements in their order, to read or subscribe to. */
-  range(range: Range<T>): Readable<readonly T[]> {
+  range(range: Range<T> = {}): Readable<readonly T[]> {
     return this.openRange(range, showElement);
   }
 
@@ -137,7 +137,7 @@ export class LwwMap<T, K extends string | number = string> extends Collection<ra
   }
 
   /** Some entries in the order of their keys, to read or subscribe to. Whole numbers come first, then fractions, then text. */
-  range(range: Range<K>): Readable<readonly Entry<K, T>[]> {
+  range(range: Range<K> = {}): Readable<readonly Entry<K, T>[]> {
     return this.openRange(range, showEntry);
   }
 

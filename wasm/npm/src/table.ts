@@ -134,7 +134,7 @@ export class Table<T, K extends string | number = string> extends Collection<raw
   }
 
   /** Some records in the order of their keys, to read or subscribe to. */
-  range(range: Range<K>): Readable<readonly Entry<K, T>[]> {
+  range(range: Range<K> = {}): Readable<readonly Entry<K, T>[]> {
     return this.openRange(range, showEntry);
   }
 

@@ -57,6 +57,15 @@ test("a space cannot be renamed, left or deleted after its database is closed", 
   await assert.rejects(db.delete(board, { force: true }), { code: "CLOSED" });
 });
 
+// Regression: these calls threw a TypeError that did not name the argument.
+test("a missing space or quorum is explained", async (t) => {
+  const db = await (await devices(t)).start();
+  const board = await db.create(schema);
+  for (const wrong of [undefined, board.likes]) await assert.rejects(db.delete(wrong, { force: true }), { code: "VALUE", message: /name a space/ });
+  await assert.rejects(board.likes.add().confirmed(null), { code: "VALUE", message: /majority/ });
+  assert.deepEqual([names(db), board.likes.value], [["space"], 1]);
+});
+
 // Regression: most of these calls threw a TypeError, and some threw after they had created the space.
 test("a wrong schema is explained, and leaves no space behind", async (t) => {
   const { start, other } = await devices(t);

@@ -96,6 +96,7 @@ test("ranges and index queries find rows, follow changes, and refuse mistakes", 
   const keys = (entries) => entries.map(([key]) => key).join("");
   const ranges = [{ from: "b", to: "c" }, { above: "a", below: "d", backwards: true }, { to: "c", backwards: true, limit: 2 }, { above: "b", limit: 1 }];
   assert.deepEqual(ranges.map((range) => keys(b.tasks.range(range).value)), ["bc", "cb", "cb", "c"]);
+  assert.equal(keys(b.tasks.range().value), "abcd");
   const index = await b.tasks.index(["owner", "due"]);
   const next = index.query({ equal: ["ada"], limit: 2 });
   const queries = [next, index.query({ after: next.value[1] }), index.query({ equal: ["ada"], above: new Date(7) }), index.query({ prefix: "b" })];
