@@ -19,6 +19,9 @@ const WORKING: usize = 64;
 const WORK_TIME: Duration = Duration::from_secs(60);
 /// Unused spaces beyond the limit. With more, a caller closes one before it wakes another.
 const BURST: usize = 128;
+/// How long a caller without a free file waits for an unused space to finish its work, and how often it looks.
+const FINISH_TIME: Duration = Duration::from_secs(5);
+const FINISH_CHECK: Duration = Duration::from_millis(2);
 
 impl Node {
     /// Returns whether this node closes unused spaces: see [`Builder::awake`](crate::Builder::awake).
@@ -114,9 +117,41 @@ impl Node {
 
     /// Closes a space if callers wake spaces faster than the regular check closes them.
     pub(super) fn make_room(&self) {
+        if self.sleeps() {
+            self.limit_burst();
+            self.free_a_file();
+        }
+    }
+
+    /// If no file is free, closes an unused space. On a slow machine all of them may still be starting or saving, so it waits for one.
+    ///
+    /// The wait has a limit, because the caller may block the only thread that could do that work.
+    /// It counts from the last use of a space, so a series of such callers waits only once.
+    fn free_a_file(&self) {
+        let begin = Instant::now();
+        while self.check_open_files().is_err() {
+            let mut oldest: Vec<_> =
+                self.0.stores.catalog().uses.iter().map(|(id, used)| (used.last, *id)).collect();
+            oldest.retain(|(_, id)| self.unheld(id).is_some_and(|space| !space.stays_needed()));
+            oldest.sort_unstable();
+            if oldest.iter().any(|(last, id)| self.put_to_sleep(id, *last)) {
+                continue;
+            }
+            if oldest.last().is_none_or(|(last, _)| begin.min(*last).elapsed() >= FINISH_TIME) {
+                return;
+            }
+            #[expect(
+                clippy::disallowed_methods,
+                reason = "waking is a blocking call, and would fail otherwise"
+            )]
+            std::thread::sleep(FINISH_CHECK);
+        }
+    }
+
+    fn limit_burst(&self) {
         let (limit, burst) = self.limits();
         let catalog = self.0.stores.catalog();
-        if !self.sleeps() || catalog.uses.len() <= limit + burst {
+        if catalog.uses.len() <= limit + burst {
             return;
         }
         let unneeded = catalog.uses.iter().filter(|(_, used)| !used.was_needed);

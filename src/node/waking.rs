@@ -246,4 +246,9 @@ impl Space {
     pub(super) fn is_needed(&self) -> bool {
         self.replica().usage().is_needed || self.0.announcement.is_made()
     }
+
+    /// Like [`Self::is_needed`], but unfinished work does not count.
+    pub(super) fn stays_needed(&self) -> bool {
+        self.replica().stays_needed() || self.0.announcement.is_made()
+    }
 }

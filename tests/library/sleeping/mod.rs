@@ -318,6 +318,50 @@ async fn a_restored_space_can_sleep_before_the_next_one_opens() {
     assert_eq!(states, [(true, 1, 3); 3]);
 }
 
+/// Regression: on a slow machine, `verify` and `backup` woke spaces faster than they could sleep again, and ran out of files.
+/// Here the only worker stalls until all files are taken.
+#[cfg(unix)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[expect(clippy::disallowed_methods, reason = "it stalls the worker")]
+async fn a_node_without_free_files_waits_for_an_unused_space() {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+    /// An offline node keeps 16 of its files spare.
+    const FILES: u64 = 56;
+    const ROOM: usize = 40;
+
+    if rejoin_testkit::passed_in_child() {
+        return;
+    }
+    let home = folder();
+    let hub = builder(&home).offline(true).open().await.expect("opens");
+    for number in 0..ROOM + 2 {
+        hub.create(&format!("space{number}")).await.expect("created");
+    }
+    all_asleep(&hub).await;
+    let limit = Rlimit { current: Some(FILES), ..getrlimit(Resource::Nofile) };
+    setrlimit(Resource::Nofile, limit).expect("a process may lower its limit");
+
+    let (node, (stalls, stalled)) = (hub.clone(), std::sync::mpsc::sync_channel(1));
+    tokio::spawn(async move {
+        stalls.send(()).expect("the test waits");
+        let deadline = Instant::now() + PATIENCE;
+        while node.space_count() - node.asleep().spaces < ROOM && Instant::now() < deadline {
+            std::thread::sleep(SOON);
+        }
+        std::thread::sleep(SOON);
+    });
+    stalled.recv().expect("the worker stalls");
+    for (_, space) in hub.each_space() {
+        space.expect("it wakes").counter("likes").add(1).detach().expect("written");
+    }
+    let all: Vec<_> = hub.each_space().map(|(_, space)| likes(&space.expect("it wakes"))).collect();
+    assert_eq!(all, [1; ROOM + 2]);
+
+    all_asleep(&hub).await;
+    let held: Vec<_> = hub.each_space().map(|(_, space)| space).collect();
+    assert_eq!(held.iter().flatten().count(), ROOM, "spaces in use stay open, and the others are refused");
+}
+
 /// Regression: the record of a sleeping space had its last addresses. In a fleet those are of former holders.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sleeping_space_keeps_its_first_addresses_dialled() {

@@ -33,10 +33,13 @@ pub struct Resting {
 }
 
 impl State {
+    fn serves_devices(&self) -> bool {
+        self.users.values().any(|peer| !self.peers.connected.get(peer).is_some_and(|peer| peer.sleeps))
+    }
+
     /// Whether a device has a stream, or a node whose spaces sleep is not yet in sync.
     fn serves_peers(&mut self) -> Result<bool, StoreError> {
-        let sleeps = |peer| self.peers.connected.get(peer).is_some_and(|peer| peer.sleeps);
-        if self.owes_news || self.users.values().any(|peer| !sleeps(peer)) {
+        if self.owes_news || self.serves_devices() {
             return Ok(true);
         }
         let hubs: Vec<_> = self.users.values().copied().collect();
@@ -62,8 +65,7 @@ impl State {
 impl Replica {
     /// Returns whether anything but this handle uses the replica. A failed one counts as needed, so that its failure stays visible.
     pub fn usage(&self) -> Usage {
-        let is_held = self.inbox.strong_count() > 1 || self.shared.has_listener();
-        let is_needed = is_held || self.shared.state().is_busy().unwrap_or(true);
+        let is_needed = self.is_held() || self.shared.state().is_busy().unwrap_or(true);
         let stats = self.stats();
         Usage {
             is_needed,
@@ -73,6 +75,18 @@ impl Replica {
                 + stats.deltas_from_gossip
                 + stats.bulk_committed,
         }
+    }
+
+    /// Returns whether the replica stays [needed](Usage::is_needed) after its unfinished work, such as a commit.
+    pub fn stays_needed(&self) -> bool {
+        self.is_held() || {
+            let state = self.shared.state();
+            state.engine().is_err() || state.suspect || state.serves_devices()
+        }
+    }
+
+    fn is_held(&self) -> bool {
+        self.inbox.strong_count() > 1 || self.shared.has_listener()
     }
 
     /// Removes the expired rows that are due. If there are none and the replica is not needed, closes its store. Blocks on the disk.
