@@ -27,7 +27,7 @@ use crate::{escape, phrases};
 
 /// The default listen addresses. Browsers dial the last one.
 const EVERYWHERE: [&str; 3] = ["/ip4/0.0.0.0/tcp/0", "/ip4/0.0.0.0/udp/0/quic-v1", "/ip4/0.0.0.0/tcp/0/ws"];
-/// How long incidents wait, so that an address is printed first.
+/// How long events wait, so that an address is printed first.
 const FIRST: Duration = Duration::from_secs(3);
 /// The time between two checks for new incidents.
 const LOOK: Duration = Duration::from_millis(500);
@@ -82,8 +82,7 @@ pub(crate) async fn run(data: &Path, options: &Serve, reader: Reader) -> Result<
         tokio::select! {
             () = announce(&node, &listens, reader, urls) => {}
             () = answer(endpoint, &node) => {}
-            () = tell_incidents(&node, &listens, reader) => {}
-            () = tell_full(&node, reader) => {}
+            () = tell_events(&node, &listens, reader) => {}
             () = agreeing.watch() => {}
             () = socket.serve(&node) => {}
             _ = signals.received() => {}
@@ -245,10 +244,15 @@ fn in_words(event: &Value) -> String {
     }
 }
 
-/// Prints the incidents of all spaces, including spaces that are added later.
-async fn tell_incidents(node: &Node, listens: &Notify, reader: Reader) {
+/// Prints what happens, but only after an address: scripts read that from the first line.
+async fn tell_events(node: &Node, listens: &Notify, reader: Reader) {
     // The timeout covers a node that cannot listen.
     let _ = tokio::time::timeout(FIRST, listens.notified()).await;
+    tokio::join!(tell_incidents(node, reader), tell_full(node, reader));
+}
+
+/// Prints the incidents of all spaces, including spaces that are added later.
+async fn tell_incidents(node: &Node, reader: Reader) {
     let (mut told, mut warned) = (BTreeMap::new(), HashSet::new());
     loop {
         // A space that has slept numbers its incidents from 0 again.
