@@ -30,6 +30,8 @@ struct Mesh {
 
 impl Mesh {
     async fn start(&self) -> Vec<Node> {
+        // The nodes of a closing mesh dial its freed ports again, and a new mesh may have taken one.
+        let space = SpaceId(keys::random().expect("random bytes"));
         let mut nodes: Vec<Node> = Vec::new();
         for number in 0..NODES {
             let keys = Keys::random().expect("random bytes");
@@ -43,7 +45,7 @@ impl Mesh {
                 settings.peers.extend(listening.iter().flat_map(|listening| listening.borrow().clone()));
             }
             let network = Network::join(keys.transport(), settings).await.expect("a free port");
-            let mut config = Config::new(SpaceId([7; 32]));
+            let mut config = Config::new(space);
             config.push = self.push;
             config.anti_entropy_ms = self.anti_entropy_ms;
             let replica = Replica::open(Options {
