@@ -318,29 +318,49 @@ async fn a_restored_space_can_sleep_before_the_next_one_opens() {
     assert_eq!(states, [(true, 1, 3); 3]);
 }
 
+/// The spaces that fit into 56 open files. An offline node keeps 16 files spare.
+#[cfg(unix)]
+const ROOM: usize = 40;
+
+/// A node with two more spaces than it can open. It lowers the limit of the whole process.
+#[cfg(unix)]
+async fn short_of_files(home: &TempDir) -> Node {
+    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
+
+    let hub = builder(home).offline(true).open().await.expect("opens");
+    for number in 0..ROOM + 2 {
+        hub.create(&format!("space{number}")).await.expect("created");
+    }
+    all_asleep(&hub).await;
+    let limit = Rlimit { current: Some(56), ..getrlimit(Resource::Nofile) };
+    setrlimit(Resource::Nofile, limit).expect("a process may lower its limit");
+    hub
+}
+
+/// The caller blocks the only thread, so no space can finish its work. Without a time limit it would wait for ever.
+#[cfg(unix)]
+#[tokio::test]
+async fn the_wait_for_a_free_file_ends_with_an_error() {
+    if rejoin_testkit::passed_in_child() {
+        return;
+    }
+    let home = folder();
+    let hub = short_of_files(&home).await;
+    let errors: Vec<_> = hub.each_space().filter_map(|(_, space)| Some(space.err()?.to_string())).collect();
+    assert!(errors.len() == 2 && errors.iter().all(|it| it.contains("only 56 files open")), "{errors:?}");
+}
+
 /// Regression: on a slow machine, `verify` and `backup` woke spaces faster than they could sleep again, and ran out of files.
 /// Here the only worker stalls until all files are taken.
 #[cfg(unix)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 #[expect(clippy::disallowed_methods, reason = "it stalls the worker")]
 async fn a_node_without_free_files_waits_for_an_unused_space() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-    /// An offline node keeps 16 of its files spare.
-    const FILES: u64 = 56;
-    const ROOM: usize = 40;
-
     if rejoin_testkit::passed_in_child() {
         return;
     }
     let home = folder();
-    let hub = builder(&home).offline(true).open().await.expect("opens");
-    for number in 0..ROOM + 2 {
-        hub.create(&format!("space{number}")).await.expect("created");
-    }
-    all_asleep(&hub).await;
-    let limit = Rlimit { current: Some(FILES), ..getrlimit(Resource::Nofile) };
-    setrlimit(Resource::Nofile, limit).expect("a process may lower its limit");
-
+    let hub = short_of_files(&home).await;
     let (node, (stalls, stalled)) = (hub.clone(), std::sync::mpsc::sync_channel(1));
     tokio::spawn(async move {
         stalls.send(()).expect("the test waits");
