@@ -244,7 +244,7 @@ fn in_words(event: &Value) -> String {
     }
 }
 
-/// Prints what happens, but only after an address: scripts read that from the first line.
+/// Prints events after the first address, because scripts expect an address in the first line.
 async fn tell_events(node: &Node, listens: &Notify, reader: Reader) {
     // The timeout covers a node that cannot listen.
     let _ = tokio::time::timeout(FIRST, listens.notified()).await;

@@ -123,10 +123,10 @@ impl Node {
         }
     }
 
-    /// If no file is free, closes an unused space. On a slow machine all of them may still be starting or saving, so it waits for one.
+    /// If no file is free, closes an unused space. If all of them are still starting or saving, it waits for one.
     ///
     /// The wait has a limit, because the caller may block the only thread that could do that work.
-    /// It counts from the last use of a space, so a series of such callers waits only once.
+    /// The limit counts from the last use of a space, so the next call does not wait again.
     fn free_a_file(&self) {
         let begin = Instant::now();
         while self.check_open_files().is_err() {

@@ -32,7 +32,7 @@ fn both_sides_name_the_limit_of_a_full_hub() {
     let (first, second, once) = (joined(&ticket), joined(&ticket), joined(&ticket));
     let placed = first.serve(&[]);
     wait_for("the first to sync", || first.ask("peers")[0]["in_sync"] == true);
-    // Regression: a quick refusal was printed before the address, which `serve` expects in the first line.
+    // Regression: a quick refusal was printed before the address. This call checks the first line.
     let waiting = second.serve(&[]);
     assert_eq!(next_event(&waiting, "refused")["limit"], 1);
     assert_eq!(next_event(&serving, "full"), json!({ "event": "full", "limit": 1, "waiting": 1 }));

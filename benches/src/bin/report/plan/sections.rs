@@ -381,7 +381,7 @@ fn overwrite() -> Section {
                 metric("heap", "heap B per key", Less, Figure(10e3))
                     .why("the log keeps all 1,000 commits, because they fit in its default of 8 MiB"),
                 metric("heap", "heap B per key", Less, Figure(160.0)).of(NO_LOG).why(
-                    "the whole space takes about 70 kB, regardless of the number of writes. The rows take 12 kB, and most of \
+                    "the whole space takes about 78 kB, regardless of the number of writes. The rows take 12 kB, and most of \
                      the rest tracks unpublished deltas (40 bytes each, at most 16,384)",
                 ),
                 metric("saved", "saved B per key", Less, Figure(80.0)).why(SAVED_WHY),
