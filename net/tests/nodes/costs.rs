@@ -13,7 +13,7 @@ use rejoin_net::keys::Keys;
 use rejoin_net::replica::{DelayReason, Disk, Status};
 
 use crate::hostile::{Attacker, Words, random};
-use crate::support::{Node, SPACE, Setup, equal};
+use crate::support::{Node, Setup, equal, space};
 
 fn waits(why: DelayReason) -> impl Fn(&Status) -> bool {
     move |status| status.peers.iter().any(|peer| peer.delay.is_some_and(|delay| delay.why == why))
@@ -26,7 +26,7 @@ async fn only_the_peer_that_repeats_requests_is_delayed() {
     setup.allowance.work = Bucket::new(1_000, Duration::from_micros(100));
     let victim = setup.start().await;
     victim.add(7);
-    let hello = Words::about(SPACE).hello();
+    let hello = Words::about(space()).hello();
     let mut attacker = Attacker::dial(&victim).await;
     let (mut answers, mut questions) = attacker.say(&hello).await.split();
     let flood = tokio::spawn(async move {

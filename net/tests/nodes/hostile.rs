@@ -8,7 +8,7 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use crate::support::{Node, PATIENCE, SPACE, Setup, equal, eventually, in_sync, online};
+use crate::support::{Node, PATIENCE, Setup, equal, eventually, in_sync, online, space};
 use futures::io::{AsyncReadExt, AsyncWriteExt};
 use futures::{FutureExt, StreamExt};
 use libp2p::swarm::{NetworkBehaviour, SwarmEvent};
@@ -314,7 +314,7 @@ async fn garbage_after_a_greeting() {
         [("noise", noise), ("nothing", vec![0; 1_000_000]), ("4 GiB", long), ("2 MiB", largest)]
     {
         for _ in 0..8 {
-            let mut stream = attacker.say(&[Words::about(SPACE).hello(), bytes.clone()].concat()).await;
+            let mut stream = attacker.say(&[Words::about(space()).hello(), bytes.clone()].concat()).await;
             assert!(is_cut_off(&mut stream).await, "{attack}");
         }
         victim.is_well(&format!("a greeting, then {attack}")).await;
@@ -329,7 +329,7 @@ async fn frames_that_never_end_and_streams_that_never_begin() {
     }
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
-    for bytes in [Words::about(SPACE).hello(), Vec::new()] {
+    for bytes in [Words::about(space()).hello(), Vec::new()] {
         // A frame of 1 MiB begins, and no more comes.
         let mut stream = attacker.say(&[bytes, vec![0x80, 0x80, 0x40, 1, 2, 3]].concat()).await;
         assert!(is_cut_off(&mut stream).await, "a frame cut short");
@@ -355,7 +355,7 @@ async fn a_peer_that_reads_nothing() {
     let mut attacker = Attacker::connect(&victim).await;
     let mut held = Vec::new();
     for _ in 0..40 {
-        let mut stream = attacker.say(&Words::about(SPACE).hello()).await;
+        let mut stream = attacker.say(&Words::about(space()).hello()).await;
         // It acknowledges frames that it never read, so that the victim sends more.
         for count in 1..200_u8 {
             let ack = [vec![4], varint(count), varint(0)].concat();
@@ -389,7 +389,7 @@ async fn a_replayed_session() {
     let mut victim = Victim::start().await;
     let mut attacker = Attacker::connect(&victim).await;
     // First run an honest sync of all data, and record the frames sent.
-    let mut words = Words::about(SPACE);
+    let mut words = Words::about(space());
     let mut said = words.hello();
     let mut stream = attacker.say(&said).await;
     let deadline = Instant::now() + PATIENCE;

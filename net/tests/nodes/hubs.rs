@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use rejoin_core::SpaceId;
 use rejoin_net::keys::Keys;
 use rejoin_net::network::{Network, Settings};
 use rejoin_testkit::sample_or;
@@ -39,9 +38,8 @@ async fn with_spaces(count: u16, settings: Settings, writes: bool) -> Vec<Node> 
     let keys = Keys::random().expect("random bytes");
     let network = Network::join(keys.transport(), settings).await.expect("a free port");
     let space = |number: u16| {
-        let (mut setup, mut id) = (Setup::new(), [7; 32]);
-        id[8..10].copy_from_slice(&number.to_le_bytes());
-        setup.config.space = SpaceId(id);
+        let mut setup = Setup::new();
+        setup.config.space.0[8..10].copy_from_slice(&number.to_le_bytes());
         let node = setup.on(&keys, network.clone());
         if writes {
             node.add(1);

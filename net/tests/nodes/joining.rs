@@ -9,7 +9,7 @@ use rejoin_core::members::{Members, Role};
 use rejoin_net::keys::Keys;
 
 use crate::hostile::{Attacker, Words, frame, is_cut_off};
-use crate::support::{SPACE, Setup, eventually, in_sync};
+use crate::support::{Setup, eventually, in_sync, space};
 
 /// The mesh frames of docs/format.md.
 const JOINING: [u8; 2] = [0xfe, 4];
@@ -60,7 +60,7 @@ async fn a_stranger_cannot_end_the_wait_of_a_member() {
     // An open space has no strangers, so there the same frames end the wait.
     let open = joining().start().await;
     let mut peer = Attacker::dial(&open).await;
-    let _stream = peer.say(&empty_report(SPACE)).await;
+    let _stream = peer.say(&empty_report(space())).await;
     eventually("the end of the wait", || !open.replica.is_joining()).await;
     open.close().await;
 

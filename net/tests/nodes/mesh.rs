@@ -4,14 +4,16 @@
 
 use std::time::Duration;
 
+use rejoin_core::VersionVector;
 use rejoin_core::crdt::{LwwMapView, PnCounterView};
 use rejoin_core::engine::{Config, Push, WriteError};
 use rejoin_core::store::MemoryStore;
-use rejoin_core::{SpaceId, VersionVector};
 use rejoin_net::keys::{self, Keys};
 use rejoin_net::network::{Network, Settings};
 use rejoin_net::replica::{Allowance, Committer, Options, Replica, Status, Storage};
 use tokio::time::{Instant, sleep};
+
+use crate::support::space;
 
 const NODES: usize = 12;
 const WRITES: usize = 20;
@@ -30,8 +32,6 @@ struct Mesh {
 
 impl Mesh {
     async fn start(&self) -> Vec<Node> {
-        // The nodes of a closing mesh dial its freed ports again, and a new mesh may have taken one.
-        let space = SpaceId(keys::random().expect("random bytes"));
         let mut nodes: Vec<Node> = Vec::new();
         for number in 0..NODES {
             let keys = Keys::random().expect("random bytes");
@@ -45,7 +45,7 @@ impl Mesh {
                 settings.peers.extend(listening.iter().flat_map(|listening| listening.borrow().clone()));
             }
             let network = Network::join(keys.transport(), settings).await.expect("a free port");
-            let mut config = Config::new(space);
+            let mut config = Config::new(space());
             config.push = self.push;
             config.anti_entropy_ms = self.anti_entropy_ms;
             let replica = Replica::open(Options {

@@ -18,7 +18,12 @@ use tokio::time::{Instant, sleep};
 
 /// Long enough for two busy cores; a test that needs all of it fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
-pub(crate) const SPACE: SpaceId = SpaceId([7; 32]);
+
+/// The space of the test on this thread. A node dials freed ports again, and another test may have taken one.
+pub(crate) fn space() -> SpaceId {
+    thread_local!(static SPACE: SpaceId = SpaceId(keys::random().expect("random bytes")));
+    SPACE.with(|space| *space)
+}
 
 pub(crate) struct Node {
     pub(crate) network: Network,
@@ -46,7 +51,7 @@ impl Setup {
     pub(crate) fn new() -> Self {
         let mut settings = Settings::quiet();
         settings.listen = vec!["/ip4/127.0.0.1/tcp/0".parse().expect("an address")];
-        let mut config = Config::new(SPACE);
+        let mut config = Config::new(space());
         config.push = Push::Streams;
         Self {
             settings,
