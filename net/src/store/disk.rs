@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Bound;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
 use redb::{BackendError, StorageBackend};
 
@@ -22,8 +22,8 @@ pub(super) const HEADER_BYTES: usize = 320;
 /// The locked file. It is closed explicitly, or when its last backend is dropped.
 #[derive(Debug)]
 pub(super) struct Disk {
-    backend: Box<dyn StorageBackend>,
-    closed: AtomicBool,
+    /// `None` once closed, so that a remaining writer or reader keeps no descriptor.
+    backend: RwLock<Option<Box<dyn StorageBackend>>>,
     skips_syncs: AtomicBool,
     written_end: AtomicU64,
     directory: Mutex<Option<Arc<DirLock>>>,
@@ -46,30 +46,24 @@ impl Disk {
             Err(BackendError::Unsupported) => true,
             Err(error) => return Err(error.into()),
         };
-        let (closed, skips_syncs, written_end, directory, checksums) = Default::default();
-        let disk =
-            Self { backend: Box::new(backend), closed, skips_syncs, written_end, directory, checksums };
+        let (skips_syncs, written_end, directory, checksums) = Default::default();
+        let backend: RwLock<Option<Box<dyn StorageBackend>>> = RwLock::new(Some(Box::new(backend)));
+        let disk = Self { backend, skips_syncs, written_end, directory, checksums };
         Ok(free.then(|| Arc::new(disk)))
     }
 
     /// Keeps checksums of the pages below `end`, next to the file's final path. Call it before the first opening.
     pub(super) fn keep_checksums(&self, path: &Path, end: u64) {
-        self.checksums.get_or_init(|| Checksums::load(path, end, self.closed_header().as_deref()));
+        let header = self.access(|backend| Ok(closed_header(backend))).ok().flatten();
+        self.checksums.get_or_init(|| Checksums::load(path, end, header.as_deref()));
     }
 
     pub(super) fn checksums(&self) -> Option<&Checksums> {
         self.checksums.get()
     }
 
-    /// The header, if it marks the file as closed.
-    fn closed_header(&self) -> Option<Vec<u8>> {
-        let mut header = vec![0; HEADER_BYTES];
-        self.backend.read(0, &mut header).ok()?;
-        (header[MAGIC.len()] & IN_USE == 0).then_some(header)
-    }
-
     pub(super) fn len(&self) -> io::Result<u64> {
-        self.open()?.len()
+        self.access(|backend| backend.len())
     }
 
     /// The end of the farthest write since the file was locked.
@@ -79,11 +73,14 @@ impl Disk {
 
     /// Reads without comparing checksums.
     pub(super) fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.open()?.read(offset, out)
+        self.access(|backend| backend.read(offset, out))
     }
 
     pub(super) fn apply(&self, change: &Change<'_>) -> io::Result<()> {
-        let backend = self.open()?;
+        self.access(|backend| self.apply_to(backend, change))
+    }
+
+    fn apply_to(&self, backend: &dyn StorageBackend, change: &Change<'_>) -> io::Result<()> {
         let done = match change {
             Change::Write(offset, data) => {
                 self.written_end.fetch_max(offset + data.len() as u64, Ordering::Relaxed);
@@ -117,14 +114,15 @@ impl Disk {
         [Change::SetLen(len), Change::Sync].iter().try_for_each(|change| self.apply(change))
     }
 
-    /// Closes and unlocks the file. Every later access fails.
+    /// Waits for running accesses, then closes and unlocks the file. Every later access fails.
     pub(super) fn close(&self) {
-        if !self.closed.swap(true, Ordering::AcqRel) {
+        let backend = self.backend.write().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(backend) = backend {
             if let Some(checksums) = self.checksums() {
-                checksums.save(self.closed_header().as_deref());
+                checksums.save(closed_header(&*backend).as_deref());
             }
             // Ignore errors: nothing is buffered, and dropping the file releases the lock.
-            let _ = self.backend.close();
+            let _ = backend.close();
             self.hold(None);
         }
     }
@@ -133,12 +131,17 @@ impl Disk {
         *self.directory.lock().unwrap_or_else(PoisonError::into_inner) = lock;
     }
 
-    fn open(&self) -> io::Result<&dyn StorageBackend> {
-        if self.closed.load(Ordering::Acquire) {
-            return Err(io::Error::other("the store is closed"));
-        }
-        Ok(self.backend.as_ref())
+    fn access<T>(&self, access: impl FnOnce(&dyn StorageBackend) -> io::Result<T>) -> io::Result<T> {
+        let backend = self.backend.read().unwrap_or_else(PoisonError::into_inner);
+        access(backend.as_deref().ok_or_else(|| io::Error::other("the store is closed"))?)
     }
+}
+
+/// The header, if it marks the file as closed.
+fn closed_header(backend: &dyn StorageBackend) -> Option<Vec<u8>> {
+    let mut header = vec![0; HEADER_BYTES];
+    backend.read(0, &mut header).ok()?;
+    (header[MAGIC.len()] & IN_USE == 0).then_some(header)
 }
 
 impl Drop for Disk {

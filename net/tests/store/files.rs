@@ -62,6 +62,22 @@ fn a_store_closes_cleanly_while_a_clone_exists() {
     assert_eq!(contents(&again).unwrap(), models(&commits(20, 41))[20]);
 }
 
+/// Regression: a sleeping space kept its descriptor until its loop ran again. So a busy node ran out of files.
+#[cfg(target_os = "linux")]
+#[test]
+fn closing_releases_the_descriptor_while_a_writer_exists() {
+    let (_directory, path) = store(1);
+    let path = path.canonicalize().unwrap();
+    let descriptors = || {
+        let open = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        open.filter(|link| fs::read_link(link.path()).is_ok_and(|file| file == path)).count()
+    };
+    let (store, _writer) = RedbStore::open(&path, &OpenOptions::default()).unwrap();
+    assert_eq!(descriptors(), 1);
+    store.close().unwrap();
+    assert_eq!(descriptors(), 0);
+}
+
 #[test]
 fn an_interrupted_creation_starts_over() {
     let directory = tempfile::tempdir().unwrap();
