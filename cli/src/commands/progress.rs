@@ -21,18 +21,21 @@ pub(super) async fn with_progress<T>(
     tokio::pin!(work);
     let mut last = 0;
     loop {
-        tokio::select! {
-            // Report pending progress before the result.
-            biased;
-            Ok(()) = updates.changed() => {
-                let Some((done, of)) = *updates.borrow_and_update() else { continue };
-                let percent = (done.saturating_mul(100) / of.max(1)).min(100);
-                if percent != last {
-                    last = percent;
-                    answer.progress(Progress { unit, done, of: Some(of), bytes: None });
-                }
+        let outcome = tokio::select! {
+            Ok(()) = updates.changed() => None,
+            outcome = &mut work => Some(outcome),
+        };
+        // The last progress may come together with the result.
+        let now = *updates.borrow_and_update();
+        if let Some((done, of)) = now {
+            let percent = (done.saturating_mul(100) / of.max(1)).min(100);
+            if percent != last {
+                last = percent;
+                answer.progress(Progress { unit, done, of: Some(of), bytes: None });
             }
-            outcome = &mut work => return outcome,
+        }
+        if let Some(outcome) = outcome {
+            return outcome;
         }
     }
 }
@@ -49,5 +52,27 @@ pub(super) async fn with_rows<T>(space: &Space, work: impl Future<Output = T>, a
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::answer::Said;
+
+    /// Regression: a backup that ended between two polls showed no progress at all.
+    #[tokio::test]
+    async fn progress_that_comes_with_the_result_is_reported() {
+        let (tell, told) = watch::channel(None);
+        let mut shown = Vec::new();
+        let mut show = |said: Said| {
+            if let Said::Progress(now) = said {
+                shown.push(now.done);
+            }
+            true
+        };
+        let work = async { Ok(tell.send_replace(Some((9, 9)))) };
+        with_progress(work, told, Unit::Rows, &mut Answer::new(&mut show)).await.expect("it succeeds");
+        assert_eq!(shown, [9]);
     }
 }
