@@ -22,7 +22,12 @@ async fn nodes_in_a_line_converge_and_relay_presence() {
     // A large bulk transfer, in messages of many sizes, is interrupted several times and resumes.
     let map = spaces[2].map::<u32, Vec<u8>>("m");
     net.cut(1, 2);
-    let text = |n: u32| (0..n % 3000).flat_map(u32::to_le_bytes).collect::<Vec<u8>>();
+    // Compressible values would need too few messages for three losses.
+    let text = |n: u32| {
+        let mut bytes = vec![0; 4 * n as usize];
+        blake3::Hasher::new().update(&n.to_le_bytes()).finalize_xof().fill(&mut bytes);
+        bytes
+    };
     for part in 0..20 {
         let batch = spaces[2].batch(|batch| {
             (part * 50..part * 50 + 50).for_each(|n| batch.put(&map, n, text(n)));

@@ -30,6 +30,7 @@ fn two_running_nodes_see_each_others_presence() {
     let alone = away.run(&["here", "board", "--set", "Bo"]);
     assert!(alone.err.contains("no other device sees this"), "{alone:?}");
     let other = away.serve(&["--peer", &serving.address]);
+    wait_for("the first sync", || away.run(&["here", "board"]).err.is_empty());
     assert_eq!(home.json(&["here", "board", "--set", r#"{"name":"Ada"}"#]), json!([]));
     let seen = |home: &Home| -> Vec<Value> {
         let here = home.json(&["here", "board"]);
