@@ -22,7 +22,7 @@ async fn nodes_in_a_line_converge_and_relay_presence() {
     // A large bulk transfer, in messages of many sizes, is interrupted several times and resumes.
     let map = spaces[2].map::<u32, Vec<u8>>("m");
     net.cut(1, 2);
-    // Compressible values would need too few messages for three losses.
+    // The bytes are random, so they do not compress. A shorter transfer could end before the third lost message.
     let text = |n: u32| {
         let mut bytes = vec![0; 4 * n as usize];
         blake3::Hasher::new().update(&n.to_le_bytes()).finalize_xof().fill(&mut bytes);

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 /// Long enough for two busy cores; a test that needs all of it fails.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The space of the test on this thread. A node dials freed ports again, and another test may have taken one.
+/// A random space for each test thread. Tests reuse ports, so a node may connect to a node of another test.
 pub(crate) fn space() -> SpaceId {
     thread_local!(static SPACE: SpaceId = SpaceId(keys::random().expect("random bytes")));
     SPACE.with(|space| *space)
