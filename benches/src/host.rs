@@ -8,6 +8,7 @@ use rejoin_core::engine::{
 };
 use rejoin_core::identity::Identity as _;
 use rejoin_core::image::{ImageReader, ImageWriter, Part, completed};
+use rejoin_core::limits::SMALL_LOG_BYTES;
 use rejoin_core::members::Members;
 use rejoin_core::members::gate::Step;
 use rejoin_core::store::{Commit, MemoryStore, Merged, Store, StoreError};
@@ -131,6 +132,8 @@ impl<S: Disk> Host<S> {
         let identity = identity(id);
         let device = identity.device();
         let mut engine = Engine::open(config(push), Box::new(identity), store, seed).expect("it opens");
+        // A node without storage does the same. It has no effect on a file.
+        engine.fit_log_above(SMALL_LOG_BYTES);
         if let Some(members) = membership() {
             engine.admit(members.writers(&device));
         }

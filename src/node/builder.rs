@@ -227,6 +227,8 @@ impl Builder {
     }
 
     /// Sets the size of the log of recent changes; see [`Config::log_bytes`].
+    ///
+    /// With the default size, a node without storage keeps a shorter log for an open space that has few rows.
     #[must_use]
     pub fn log_bytes(mut self, bytes: u64) -> Self {
         self.log_bytes = bytes;

@@ -243,3 +243,23 @@ async fn an_unusable_space_is_joined_only_after_it_is_deleted() -> rejoin::Resul
     assert_eq!(host.open().await.space_named("board")?.counter("n").get()?, 2);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_a_node_without_storage_shortens_its_default_log() -> rejoin::Result<()> {
+    let (home, memory) = (folder(), || Node::memory_builder().offline(true));
+    let nodes = [
+        ("memory", memory().open().await?, true),
+        ("a chosen size", memory().log_bytes(4 << 20).open().await?, false),
+        ("a journal", Host::default().open().await, false),
+        ("a file", Node::builder(home.path().join("node")).offline(true).open().await?, false),
+    ];
+    for (name, node, is_shortened) in nodes {
+        let board = node.create("board").await?;
+        for version in 0..10 {
+            board.map("notes").put(1, version.to_string().repeat(100_000)).await?;
+        }
+        assert_eq!(board.explain("notes", None, 1)?[0].since.is_some(), is_shortened, "{name}");
+        node.close().await?;
+    }
+    Ok(())
+}

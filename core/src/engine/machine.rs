@@ -155,6 +155,14 @@ impl<S: Store> Engine<S> {
         }
     }
 
+    /// Keeps the log of a store in memory in proportion to the data: above `bytes`, it holds at most
+    /// [`LOGGED_PER_LIVE`](crate::limits::LOGGED_PER_LIVE) dots for each live entry.
+    ///
+    /// It has no effect in a closed space, where a revocation restores rows from the log.
+    pub fn fit_log_above(&mut self, bytes: u64) {
+        self.space.log.fitted_above = (!self.config.space.is_closed()).then_some(bytes);
+    }
+
     pub(super) const fn pushes_on_streams(&self, sessions: usize) -> bool {
         match self.config.push {
             Push::Streams => true,

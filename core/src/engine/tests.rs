@@ -26,6 +26,7 @@ mod checking;
 mod closed;
 mod expiry;
 mod feed;
+mod fitting;
 mod flips;
 mod gossip;
 mod hostile;

@@ -51,6 +51,7 @@ impl<S: Store> Space<S> {
         if self.is_clean() {
             return Ok(None);
         }
+        self.fit_log()?;
         let heads = self.heads.take_changes();
         for (replica, head) in &heads {
             let value = head.as_ref().map(|head| head.encode(replica));

@@ -1,11 +1,11 @@
-//! What sessions read from the durable log and the durable rows.
+//! The durable log: its size, and what sessions read from it and from the durable rows.
 
 use alloc::collections::BTreeMap;
 use core::ops::ControlFlow;
 
 use crate::clock::VersionVector;
 use crate::id::Dot;
-use crate::limits::{RECALLED_BYTES, RECALLED_DELTAS};
+use crate::limits::{LOGGED_PER_LIVE, RECALLED_BYTES, RECALLED_DELTAS};
 use crate::replica::space::Space;
 use crate::row::RowKey;
 use crate::row::stored::StoredEntries;
@@ -16,6 +16,21 @@ use crate::store::{Store, StoreError, Table};
 type VisitRecords<'a> = &'a mut dyn FnMut(LogRecord) -> ControlFlow<()>;
 
 impl<S: Store> Space<S> {
+    /// Drops the oldest deltas while the log is out of proportion to the live entries. The store has counted only
+    /// durable entries, so only durable deltas count, and only they are dropped.
+    pub(crate) fn fit_log(&mut self) -> Result<(), StoreError> {
+        let applies = |bytes: &u64| self.log.bounds.bytes > *bytes && !self.is_merging();
+        let Some(least) = self.log.fitted_above.filter(applies) else { return Ok(()) };
+        let Some(live) = self.overlay.store().entries_in_memory() else { return Ok(()) };
+        let logged =
+            self.heads.iter().map(|(id, head)| self.durable.heads.seq(id).saturating_sub(head.floor));
+        let mut excess = logged.fold(0, u64::saturating_add).saturating_sub(LOGGED_PER_LIVE * live);
+        while excess > 0 && self.log.bounds.bytes > least && self.log.bounds.first < self.durable.log.next {
+            excess = excess.saturating_sub(self.log.drop_oldest(&mut self.overlay, &mut self.heads)?);
+        }
+        Ok(())
+    }
+
     /// Visits the durable deltas from an arrival number on.
     pub(crate) fn read_log(&self, from: u64, visit: VisitRecords<'_>) -> Result<(), StoreError> {
         log::scan(self.overlay.store(), from, &mut |logged| Ok(visit(logged.read()?).is_continue()))

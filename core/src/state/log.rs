@@ -42,6 +42,8 @@ pub(crate) struct Log {
     pub(crate) bounds: LogBounds,
     /// Most bytes.
     pub(crate) limit: u64,
+    /// Above so many bytes, the log must also be in proportion to the live entries.
+    pub(crate) fitted_above: Option<u64>,
     pub(crate) replaced: Replaced,
     /// The end of the log when this replica was last in sync with a peer.
     pub(crate) agreed: Option<u64>,
@@ -49,7 +51,7 @@ pub(crate) struct Log {
 
 impl Log {
     pub(crate) fn new(bounds: LogBounds, limit: u64) -> Self {
-        Self { bounds, limit, replaced: Replaced::default(), agreed: None }
+        Self { bounds, limit, fitted_above: None, replaced: Replaced::default(), agreed: None }
     }
 
     /// Appends a delta, then drops the oldest ones beyond the limit.
@@ -73,17 +75,27 @@ impl Log {
         bytes: u64,
     ) -> Result<(), StoreError> {
         while self.bounds.bytes > bytes {
-            let key = self.bounds.first.to_be_bytes();
-            let value = overlay.get(Table::Log, &key)?.ok_or_else(malformed)?;
-            let Logged { last, stored, .. } = Logged::parse(&key, &value)?;
-            overlay.delete(Table::Log, &key);
-            self.bounds.first += 1;
-            self.bounds.bytes -= stored.size() as u64;
-            if let Some(head) = heads.change(last.replica) {
-                head.floor = head.floor.max(last.seq);
-            }
+            self.drop_oldest(overlay, heads)?;
         }
         Ok(())
+    }
+
+    /// Drops the oldest delta. Returns how far the floor of its replica has risen.
+    pub(crate) fn drop_oldest<S: Store>(
+        &mut self,
+        overlay: &mut Overlay<S>,
+        heads: &mut CurrentHeads,
+    ) -> Result<u64, StoreError> {
+        let key = self.bounds.first.to_be_bytes();
+        let value = overlay.get(Table::Log, &key)?.ok_or_else(malformed)?;
+        let Logged { last, stored, .. } = Logged::parse(&key, &value)?;
+        overlay.delete(Table::Log, &key);
+        self.bounds.first += 1;
+        self.bounds.bytes -= stored.size() as u64;
+        let Some(head) = heads.change(last.replica) else { return Ok(0) };
+        let rise = last.seq.saturating_sub(head.floor);
+        head.floor += rise;
+        Ok(rise)
     }
 
     /// Replaces the delta with the same arrival number, which counted `old_size` bytes.

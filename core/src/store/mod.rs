@@ -180,6 +180,11 @@ pub trait Store {
     ) -> Result<Vec<(u64, ContentHash)>, StoreError> {
         scan_hashes(self, first, last, most)
     }
+
+    /// The number of live entries, if this store is in memory. It must not need a scan.
+    fn entries_in_memory(&self) -> Option<u64> {
+        None
+    }
 }
 
 fn scan_hashes<S: Store + ?Sized>(
@@ -218,6 +223,10 @@ impl<T: Store + ?Sized> Store for &mut T {
 
     fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         (**self).scan_back(table, end, visit)
+    }
+
+    fn entries_in_memory(&self) -> Option<u64> {
+        (**self).entries_in_memory()
     }
 }
 

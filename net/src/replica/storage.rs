@@ -221,6 +221,14 @@ impl Store for Storage {
             Self::Memory(store) => store.content_hashes(first, last, most),
         }
     }
+
+    fn entries_in_memory(&self) -> Option<u64> {
+        match self {
+            #[cfg(not(target_family = "wasm"))]
+            Self::Disk(_) => None,
+            Self::Memory(store) => store.entries_in_memory(),
+        }
+    }
 }
 
 #[cfg(all(test, feature = "faults", not(target_family = "wasm")))]

@@ -24,6 +24,8 @@ pub mod stream {
     pub const HELD: u64 = 8 << 32;
     /// Whether the hosts save writes beside merges.
     pub const SIDE: u64 = 9 << 32;
+    /// Whether a machine fits its log to its entries. Add the machine's number.
+    pub const FITTED: u64 = 10 << 32;
     /// The shape of the tree, which all machines share.
     pub const TREE: u64 = 6 << 32;
 }

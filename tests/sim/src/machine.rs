@@ -152,6 +152,10 @@ impl Machine {
         if Draw::new(seed, stream::SIDE).chance(400) {
             engine.save_beside_merges(2);
         }
+        let mut fitted = Draw::new(seed, stream::FITTED + self.number as u64);
+        if fitted.chance(200) {
+            engine.fit_log_above(fitted.magnitude(1, 4096));
+        }
         Ok(())
     }
 

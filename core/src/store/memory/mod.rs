@@ -445,4 +445,8 @@ impl Store for MemoryStore {
         }
         Ok(hashes)
     }
+
+    fn entries_in_memory(&self) -> Option<u64> {
+        Some((self.dots.len() + self.plain[Table::Dots as usize].len()) as u64)
+    }
 }

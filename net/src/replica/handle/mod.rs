@@ -24,6 +24,7 @@ use rejoin_core::engine::{
     Config, Engine, Event, Moment, Now, OpenError, Reader, Stats, Transaction, WriteError,
 };
 use rejoin_core::identity::Identity;
+use rejoin_core::limits::SMALL_LOG_BYTES;
 use rejoin_core::row::RowKey;
 use rejoin_core::store::{StoreError, Table};
 use rejoin_core::{Dot, SpaceId};
@@ -107,6 +108,10 @@ impl Replica {
         let mut engine = Engine::open(config, identity, storage, seed)?;
         if committer.saves_beside() {
             engine.save_beside_merges(LONG_MERGE_DOTS);
+        }
+        // A stored log is history that its user may need, and a size that the app has chosen stays.
+        if matches!(committer, Committer::Memory) && config.log_bytes == Config::new(config.space).log_bytes {
+            engine.fit_log_above(SMALL_LOG_BYTES);
         }
         let elsewhere = elsewhere.unwrap_or_else(|| engine.version_vector());
         let closed = membership.filter(|_| config.space.is_closed()).map(Closed::new);

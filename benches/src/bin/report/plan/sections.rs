@@ -370,16 +370,16 @@ fn overwrite() -> Section {
     Section {
         id: "W8",
         title: "Many writes to few keys",
-        about: "Makes 1,000,000 writes to 100 keys. Each transaction writes every key once. The log of rejoin holds at most \
-                8 MiB by default; `rejoin, no log` shows the cost without it.",
+        about: "Makes 1,000,000 writes to 100 keys. Each transaction writes every key once. rejoin \
+                [shortens its log](decisions/memory.md#a-log-that-is-not-stored-shrinks-with-the-data), as a node without \
+                storage does. The closed space shows the cost of the full log, and `rejoin, no log` the cost without one.",
         cases: vec![Case {
             label: "100 keys",
             setting: Setting { workload: "W8", rows: 100, writes: 1_000_000, ..BASE },
             contenders: with(&[OURS, CLOSED, NO_LOG, ALONE], &MAPS[..4]),
             metrics: vec![
                 metric("writes/s", "writes/s", More, Times(0.8, "crdts")).why(WRITES_WHY),
-                metric("heap", "heap B per key", Less, Figure(10e3))
-                    .why("the log keeps all 1,000 commits, because they fit in its default of 8 MiB"),
+                metric("heap", "heap B per key", Less, Figure(10e3)),
                 metric("heap", "heap B per key", Less, Figure(160.0)).of(NO_LOG).why(
                     "the whole space takes about 78 kB, regardless of the number of writes. The rows take 12 kB, and most of \
                      the rest tracks unpublished deltas (40 bytes each, at most 16,384)",
