@@ -114,6 +114,8 @@ impl<S: Store> Engine<S> {
     }
 
     /// The commit that makes everything in memory durable. `None` if it is durable already.
+    ///
+    /// Ask again after each commit: if an earlier one leaves nothing to save, the named commit never comes.
     pub fn settles_at(&self) -> Option<u64> {
         let commit = self.space.settles_with_feed_at();
         (commit > self.space.durable.generation).then_some(commit)
