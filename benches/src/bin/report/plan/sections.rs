@@ -381,7 +381,7 @@ fn overwrite() -> Section {
                 metric("writes/s", "writes/s", More, Times(0.8, "crdts")).why(WRITES_WHY),
                 metric("heap", "heap B per key", Less, Figure(10e3)),
                 metric("heap", "heap B per key", Less, Figure(160.0)).of(NO_LOG).why(
-                    "the whole space takes about 78 kB, regardless of the number of writes. The rows take 12 kB, and most of \
+                    "the whole space takes about 78 kB. The rows take 12 kB, and most of \
                      the rest tracks unpublished deltas (40 bytes each, at most 16,384)",
                 ),
                 metric("saved", "saved B per key", Less, Figure(80.0)).why(SAVED_WHY),
