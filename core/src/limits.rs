@@ -7,7 +7,7 @@
 /// Maximum bytes in the table of forks. Further entries that merges lose are not kept. Entries that a delta killed by their dot, which is
 /// usually legitimate, may take at most half of it.
 pub const FORKS_BYTES: usize = 16 * 1024 * 1024;
-/// A log in memory may always have so many bytes, however few entries are live.
+/// A log in memory is shortened only while it has more than this many bytes.
 pub const SMALL_LOG_BYTES: u64 = 512 * 1024;
 /// Maximum number of dots in a larger log in memory, for each live entry. A longer log holds mostly overwritten values.
 pub const LOGGED_PER_LIVE: u64 = 4;
