@@ -44,6 +44,17 @@ fn a_log_that_is_small_or_mostly_live_stays_whole() {
 }
 
 #[test]
+fn shortening_stops_at_the_given_size() {
+    let mut whole = open();
+    logged(&mut whole, LOG, 5);
+    let (all, mut pair) = (whole.engines[0].space.durable.log.bytes, open());
+    logged(&mut pair, all / 2, 5);
+    // One delta is about a hundredth of the whole log.
+    let bytes = pair.engines[0].space.durable.log.bytes;
+    assert!((all / 2 - all / 50..=all / 2).contains(&bytes), "{bytes} of {all} bytes");
+}
+
+#[test]
 fn a_closed_space_keeps_its_log_for_revocations() {
     assert_eq!(logged(&mut Pair::new([1, 2].map(|number| member(number, LOG, &[1, 2]))), 0, 5), 100);
 }
