@@ -157,7 +157,7 @@ impl Verdict {
                 self.units, self.unanswered
             ),
             format!(
-                "  verdict       {lost} lost, {resurrected} resurrected, {counters}; {} rows on each node",
+                "  verdict       {lost} lost, {resurrected} resurrected, {counters}; {} values on each node",
                 self.rows
             ),
         ];
