@@ -82,6 +82,14 @@ fn revert(
     let (mut edits, mut has_changed) = (Vec::<Restored>::new(), false);
     let is_written =
         |path: &[String]| after.stamp_at(path).is_some_and(|stamp| before.stamp_at(path) != Some(stamp));
+    // The record was removed, and has returned with an older write of another replica. A step would hide that write.
+    let is_older = |(path, stamp): (&[String], Stamp)| {
+        let is_replaced = |field: &[String]| is_written(field) && Some(stamp) < after.stamp_at(field);
+        stamp.author != now.author && path.get(..1).is_some_and(is_replaced)
+    };
+    if live.stamps().any(is_older) {
+        return None;
+    }
     let untouched =
         after.stamps().filter(|(path, _)| !path.is_empty() && !is_written(path)).map(|(_, stamp)| stamp);
     let untouched: Vec<Stamp> = untouched.collect();
@@ -93,12 +101,14 @@ fn revert(
     let added = after.stamps().filter(|(path, _)| before.stamp_at(path).is_none());
     paths.extend(before.stamps().chain(added).map(|(path, _)| path).filter(is_absent).map(<[_]>::to_vec));
     let keeps_order = paths.len() <= ORDERED_FIELDS;
+    let moved = if keeps_order { moved_with_written(after, &live, is_written, now) } else { Vec::new() };
     while let Some(path) = paths.pop() {
         let (was, wrote) = (value_at(&old, &path), value_at(&new, &path));
         let is_patched = !is_written(&[]) && !is_written(&path);
         // An equal value whose stamp has changed needs its old place in the order of the stamps.
         let has_its_stamp = is_patched && after.newest(&path).is_some();
-        if was == wrote && (has_its_stamp || !keeps_order) {
+        let is_moved = was == wrote && has_its_stamp && moved.contains(&path);
+        if was == wrote && !is_moved && (has_its_stamp || !keeps_order) {
             continue;
         }
         // The undo of a later transaction may have restored the value under a stamp of its own.
@@ -119,7 +129,7 @@ fn revert(
         } else if is_own {
             has_changed |= was != wrote;
             // A field that was written together with one that stays must not overtake the others.
-            let age = before.last_change(&path[0]).filter(|age| !untouched.contains(age));
+            let age = before.last_change(&path[0]).filter(|age| is_moved || !untouched.contains(age));
             let edit = FieldEdit { value: was.cloned(), path };
             // The patch has made a map of this field. A write of the old value would replace what others add to that map concurrently.
             if !is_patched || !live.retract_for(&edit, now.author) {
@@ -131,6 +141,25 @@ fn revert(
         }
     }
     has_changed.then(|| with_restored(live, edits, skipped, now))
+}
+
+/// The top-level fields that an earlier undo has restored together with a field that the transaction wrote.
+///
+/// That undo gave them all new stamps of one time. So this one must order them again, or a stale field would become the newest.
+fn moved_with_written(
+    after: &StampedRecord,
+    live: &StampedRecord,
+    is_written: impl Fn(&[String]) -> bool,
+    now: Stamp,
+) -> Vec<Vec<String>> {
+    let is_restored =
+        |(path, stamp): &(&[String], Stamp)| stamp.author == now.author && after.newest(path) < Some(*stamp);
+    let (written, others): (Vec<_>, Vec<_>) =
+        live.stamps().filter(is_restored).partition(|(path, _)| is_written(path));
+    let is_beside =
+        |stamp: Stamp| written.iter().any(|(_, other)| Stamp { rank: stamp.rank, ..*other } == stamp);
+    let moved = others.into_iter().filter(|(path, stamp)| path.len() == 1 && is_beside(*stamp));
+    moved.filter(|(path, stamp)| live.newest(path) == Some(*stamp)).map(|(path, _)| path.to_vec()).collect()
 }
 
 /// Adds restored fields, oldest first. Schema steps read the order of the stamps, so the fields keep theirs.

@@ -94,6 +94,7 @@ fn assert_agreement(story: &str) {
         "point=y" => (3, 1),
         "at=x" => (4, 0),
         "at=y" => (4, 1),
+        "old.y" => (2, 1),
         "new=y" => (5, 1),
         "other" | "" => (6, 0),
         _ => panic!("no patch is called {name}"),
@@ -151,6 +152,25 @@ fn the_undo_of_a_whole_record_restores_what_the_steps_showed() {
         [(1, 6), (0, 2), (29, 0), (1, 5), (16, 0)].map(|(choice, what)| (choice, (what, 0), (0, 0)));
     let script = alloc::vec![write, write, they_unset, meet, insert, back, back];
     assert!(play(script, version_step, |device, _| _ = undo(device), versions_agree));
+}
+
+/// The first undo restored both names under one own stamp. The second then put a stale `new` after their removal of `old`.
+#[test]
+fn a_stale_field_stays_before_one_that_an_earlier_undo_has_moved() {
+    let [write, unset, they_unset, meet, back, again] =
+        [(1, 6), (1, 2), (0, 2), (29, 0), (16, 0), (25, 0)].map(|(choice, what)| (choice, (what, 0), (0, 0)));
+    let script = alloc::vec![write, unset, they_unset, meet, back, again, write, back, back];
+    assert!(play(script, version_step, |device, _| _ = undo(device), versions_agree));
+}
+
+/// The undos had removed the record. It returned with their removal of `old`, and the redo restored only `new`.
+#[test]
+fn a_redo_leaves_a_record_that_has_returned_with_an_older_write() {
+    let [other, write, they_unset, meet, back, again] =
+        [(1, 3), (1, 6), (0, 2), (29, 0), (16, 0), (25, 0)].map(|(choice, what)| (choice, (what, 0), (0, 0)));
+    let script = alloc::vec![other, they_unset, write, back, back, meet, again, again];
+    assert!(play(script, version_step, |device, _| _ = undo(device), versions_agree));
+    assert_agreement("their old.y, y, new=y, undo, undo, meet, redo, redo");
 }
 
 properties! {
