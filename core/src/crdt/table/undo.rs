@@ -82,14 +82,6 @@ fn revert(
     let (mut edits, mut has_changed) = (Vec::<Restored>::new(), false);
     let is_written =
         |path: &[String]| after.stamp_at(path).is_some_and(|stamp| before.stamp_at(path) != Some(stamp));
-    // The record was removed, and has returned with an older write of another replica. A step would hide that write.
-    let is_older = |(path, stamp): (&[String], Stamp)| {
-        let is_replaced = |field: &[String]| is_written(field) && Some(stamp) < after.stamp_at(field);
-        stamp.author != now.author && path.get(..1).is_some_and(is_replaced)
-    };
-    if live.stamps().any(is_older) {
-        return None;
-    }
     let untouched =
         after.stamps().filter(|(path, _)| !path.is_empty() && !is_written(path)).map(|(_, stamp)| stamp);
     let untouched: Vec<Stamp> = untouched.collect();
@@ -101,14 +93,12 @@ fn revert(
     let added = after.stamps().filter(|(path, _)| before.stamp_at(path).is_none());
     paths.extend(before.stamps().chain(added).map(|(path, _)| path).filter(is_absent).map(<[_]>::to_vec));
     let keeps_order = paths.len() <= ORDERED_FIELDS;
-    let moved = if keeps_order { moved_with_written(after, &live, is_written, now) } else { Vec::new() };
     while let Some(path) = paths.pop() {
         let (was, wrote) = (value_at(&old, &path), value_at(&new, &path));
         let is_patched = !is_written(&[]) && !is_written(&path);
         // An equal value whose stamp has changed needs its old place in the order of the stamps.
         let has_its_stamp = is_patched && after.newest(&path).is_some();
-        let is_moved = was == wrote && has_its_stamp && moved.contains(&path);
-        if was == wrote && !is_moved && (has_its_stamp || !keeps_order) {
+        if was == wrote && (has_its_stamp || !keeps_order) {
             continue;
         }
         // The undo of a later transaction may have restored the value under a stamp of its own.
@@ -129,37 +119,59 @@ fn revert(
         } else if is_own {
             has_changed |= was != wrote;
             // A field that was written together with one that stays must not overtake the others.
-            let age = before.last_change(&path[0]).filter(|age| is_moved || !untouched.contains(age));
+            let age = before.last_change(&path[0]).filter(|age| !untouched.contains(age));
             let edit = FieldEdit { value: was.cloned(), path };
             // The patch has made a map of this field. A write of the old value would replace what others add to that map concurrently.
             if !is_patched || !live.retract_for(&edit, now.author) {
                 let undone = live.newest(&edit.path).or_else(|| after.newest(&[])).unwrap_or(now);
                 edits.insert(edits.partition_point(|other| other.age <= age), Restored { edit, age, undone });
             }
-        } else {
-            skipped.extend(live.newest(&path));
+        } else if let Some(stamp) = live.newest(&path) {
+            // The record was removed, and has returned with a write that the transaction had replaced. A step would hide that write.
+            if is_written(&path) && Some(stamp) < after.stamp_at(&path) {
+                return None;
+            }
+            skipped.push(stamp);
         }
+    }
+    if keeps_order {
+        edits.extend(later_fields(after, &live, &edits, is_written, now));
     }
     has_changed.then(|| with_restored(live, edits, skipped, now))
 }
 
-/// The top-level fields that an earlier undo has restored together with a field that the transaction wrote.
+/// The top-level fields that keep their values, and must stay newer than the restored ones. Oldest first.
 ///
-/// That undo gave them all new stamps of one time. So this one must order them again, or a stale field would become the newest.
-fn moved_with_written(
+/// An earlier undo has moved them to the time of a restored field, whose new rank would now put it after them.
+/// Only two kinds follow it, because any other may be a stale field of a step: one that was newer than all that the transaction
+/// wrote, and one that it wrote and that has the highest rank alone.
+fn later_fields(
     after: &StampedRecord,
     live: &StampedRecord,
+    restored: &[Restored],
     is_written: impl Fn(&[String]) -> bool,
     now: Stamp,
-) -> Vec<Vec<String>> {
-    let is_restored =
-        |(path, stamp): &(&[String], Stamp)| stamp.author == now.author && after.newest(path) < Some(*stamp);
-    let (written, others): (Vec<_>, Vec<_>) =
-        live.stamps().filter(is_restored).partition(|(path, _)| is_written(path));
-    let is_beside =
-        |stamp: Stamp| written.iter().any(|(_, other)| Stamp { rank: stamp.rank, ..*other } == stamp);
-    let moved = others.into_iter().filter(|(path, stamp)| path.len() == 1 && is_beside(*stamp));
-    moved.filter(|(path, stamp)| live.newest(path) == Some(*stamp)).map(|(path, _)| path.to_vec()).collect()
+) -> Vec<Restored> {
+    let last_written = after.stamps().filter(|(path, _)| is_written(path)).map(|(_, stamp)| stamp).max();
+    let (mut shown, mut later) = (live.fields(), Vec::new());
+    for (path, stamp) in live.stamps().filter(|(_, stamp)| stamp.author == now.author) {
+        let [name] = path else { continue };
+        let is_beside = |other: Stamp| Stamp { rank: stamp.rank, ..other } == stamp;
+        let is_overtaken = live.newest(path) == Some(stamp)
+            && restored.iter().all(|field| field.edit.path[0] != *name)
+            && restored.iter().any(|field| is_beside(field.undone));
+        let must_follow = if is_written(path) {
+            live.stamps().all(|(at, other)| at == path || other < stamp || !is_beside(other))
+        } else {
+            last_written.is_some() && after.newest(path) > last_written
+        };
+        if is_overtaken && must_follow {
+            let edit = FieldEdit::of(name, shown.remove(name));
+            later.push(Restored { edit, age: Some(stamp), undone: stamp });
+        }
+    }
+    later.sort_by_key(|field| field.age);
+    later
 }
 
 /// Adds restored fields, oldest first. Schema steps read the order of the stamps, so the fields keep theirs.

@@ -95,6 +95,7 @@ fn assert_agreement(story: &str) {
         "at=x" => (4, 0),
         "at=y" => (4, 1),
         "old.y" => (2, 1),
+        "new=x" => (5, 0),
         "new=y" => (5, 1),
         "other" | "" => (6, 0),
         _ => panic!("no patch is called {name}"),
@@ -171,6 +172,33 @@ fn a_redo_leaves_a_record_that_has_returned_with_an_older_write() {
     let script = alloc::vec![other, they_unset, write, back, back, meet, again, again];
     assert!(play(script, version_step, |device, _| _ = undo(device), versions_agree));
     assert_agreement("their old.y, y, new=y, undo, undo, meet, redo, redo");
+}
+
+/// An earlier undo had restored their removal of `old` under an own stamp. The last one put a stale `new` after it.
+#[test]
+fn an_undo_stays_before_a_restored_field_that_it_skips() {
+    let [write, unset, they_unset, they_write, meet, back, again] =
+        [(1, 6), (1, 2), (0, 2), (0, 6), (29, 0), (16, 0), (25, 0)]
+            .map(|(choice, what)| (choice, (what, 0), (0, 0)));
+    for script in [
+        alloc::vec![write, write, unset, they_unset, meet, back, again, write, back, back, back],
+        alloc::vec![write, unset, they_write, back, meet, again, they_unset, meet, write, back, back],
+    ] {
+        assert!(play(script, version_step, |device, _| _ = undo(device), versions_agree));
+    }
+}
+
+/// The undos had removed the record. It returned with this device's own `old`, which the first undo had retracted.
+#[test]
+fn a_redo_leaves_a_record_that_has_returned_with_an_own_older_write() {
+    assert_agreement("other, old.y, meet, undo, new=y, undo, their x, undo, meet, redo, redo");
+}
+
+/// `new` is stale after the redo of `old.y`. It has the same time as that patch, and must not follow it.
+#[test]
+fn a_redo_moves_no_stale_field() {
+    assert_agreement("x, new=y, undo, old.y, undo, redo");
+    assert_agreement("at=x, new=x, other and old.y, undo, undo, redo, redo");
 }
 
 properties! {
