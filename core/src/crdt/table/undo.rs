@@ -118,8 +118,10 @@ fn revert(
             paths.append(&mut below);
         } else if is_own {
             has_changed |= was != wrote;
-            // A field that was written together with one that stays must not overtake the others.
-            let age = before.last_change(&path[0]).filter(|age| !untouched.contains(age));
+            // A field that a step wrote together with one that stays must not overtake the others. Steps write whole fields.
+            let is_shared =
+                |age: &Stamp| untouched.contains(age) && before.stamp_at(&path[..1]) == Some(*age);
+            let age = before.last_change(&path[0]).filter(|age| !is_shared(age));
             let edit = FieldEdit { value: was.cloned(), path };
             // The patch has made a map of this field. A write of the old value would replace what others add to that map concurrently.
             if !is_patched || !live.retract_for(&edit, now.author) {
@@ -153,25 +155,31 @@ fn later_fields(
     now: Stamp,
 ) -> Vec<Restored> {
     let last_written = after.stamps().filter(|(path, _)| is_written(path)).map(|(_, stamp)| stamp).max();
-    let (mut shown, mut later) = (live.fields(), Vec::new());
-    for (path, stamp) in live.stamps().filter(|(_, stamp)| stamp.author == now.author) {
-        let [name] = path else { continue };
-        let is_beside = |other: Stamp| Stamp { rank: stamp.rank, ..other } == stamp;
-        let is_overtaken = live.newest(path) == Some(stamp)
-            && restored.iter().all(|field| field.edit.path[0] != *name)
-            && restored.iter().any(|field| is_beside(field.undone));
-        let must_follow = if is_written(path) {
-            live.stamps().all(|(at, other)| at == path || other < stamp || !is_beside(other))
+    let is_beside = |one: Stamp, other: Stamp| Stamp { rank: other.rank, ..one } == other;
+    let must_follow = |&(path, stamp): &(&[String], Stamp)| {
+        let is_overtaken = path.len() == 1
+            && stamp.author == now.author
+            && live.newest(path) == Some(stamp)
+            && restored.iter().all(|field| !field.edit.path.starts_with(path))
+            && restored.iter().any(|field| is_beside(field.undone, stamp));
+        if is_overtaken && is_written(path) {
+            live.stamps().all(|(at, other)| at == path || other < stamp || !is_beside(other, stamp))
         } else {
-            last_written.is_some() && after.newest(path) > last_written
-        };
-        if is_overtaken && must_follow {
-            let edit = FieldEdit::of(name, shown.remove(name));
-            later.push(Restored { edit, age: Some(stamp), undone: stamp });
+            is_overtaken && last_written.is_some() && after.newest(path) > last_written
         }
-    }
-    later.sort_by_key(|field| field.age);
+    };
+    let is_restored = |path: &[String]| restored.iter().any(|field| path.starts_with(&field.edit.path));
+    let (mut later, staying): (Vec<_>, Vec<_>) =
+        live.stamps().filter(|(path, _)| !is_restored(path)).partition(must_follow);
+    // A field that is older than a write that stays may be stale too.
+    later.retain(|&(_, stamp)| staying.iter().all(|&(_, other)| other <= stamp || !is_beside(other, stamp)));
+    later.sort_by_key(|(_, stamp)| *stamp);
+    let shown = live.fields();
+    let edit = |path: &[String]| FieldEdit { path: path.to_vec(), value: value_at(&shown, path).cloned() };
     later
+        .into_iter()
+        .map(|(path, stamp)| Restored { edit: edit(path), age: Some(stamp), undone: stamp })
+        .collect()
 }
 
 /// Adds restored fields, oldest first. Schema steps read the order of the stamps, so the fields keep theirs.

@@ -94,6 +94,7 @@ fn assert_agreement(story: &str) {
         "point=y" => (3, 1),
         "at=x" => (4, 0),
         "at=y" => (4, 1),
+        "old.x" => (2, 0),
         "old.y" => (2, 1),
         "new=x" => (5, 0),
         "new=y" => (5, 1),
@@ -199,6 +200,20 @@ fn a_redo_leaves_a_record_that_has_returned_with_an_own_older_write() {
 fn a_redo_moves_no_stale_field() {
     assert_agreement("x, new=y, undo, old.y, undo, redo");
     assert_agreement("at=x, new=x, other and old.y, undo, undo, redo, redo");
+}
+
+/// `new` was newer than `other`, so it followed the undo of `other`. That put it after the undo of `old.x`.
+#[test]
+fn a_stale_field_stays_before_a_nested_write() {
+    assert_agreement(
+        "old.x and new=y, other, new=y, undo, undo, redo, old.x, other and new=y, undo, undo, undo",
+    );
+}
+
+/// An undo had given `old.y` and `y` one rank. The redo took `old` for a field of the same step, and put it before `new`.
+#[test]
+fn a_nested_write_keeps_its_place_whatever_shares_its_stamp() {
+    assert_agreement("x and old.x, new=y and old.x, point=x and old.y, undo, undo, redo");
 }
 
 properties! {
