@@ -8,6 +8,7 @@ use super::steps::ORDERED_FIELDS;
 use crate::clock::Timestamp;
 use crate::row::record::{is_below, value_at};
 use crate::row::{Did, FieldEdit, Fields, Stamp, StampedRecord, Undone, WriteRows};
+use crate::sort;
 use crate::value::Value;
 
 /// A field that gets its old value back.
@@ -173,7 +174,7 @@ fn later_fields(
         live.stamps().filter(|(path, _)| !is_restored(path)).partition(must_follow);
     // A field that is older than a write that stays may be stale too.
     later.retain(|&(_, stamp)| staying.iter().all(|&(_, other)| other <= stamp || !is_beside(other, stamp)));
-    later.sort_by_key(|(_, stamp)| *stamp);
+    sort::by_key(&mut later, |(_, stamp)| *stamp);
     let shown = live.fields();
     let edit = |path: &[String]| FieldEdit { path: path.to_vec(), value: value_at(&shown, path).cloned() };
     later
