@@ -48,6 +48,7 @@ impl Session {
         // A new offer means that the peer has abandoned an incomplete snapshot.
         if cx.own_download().is_some_and(|download| !download.is_complete()) {
             self.discard_download(cx);
+            self.receiver.owes_report = true;
         }
         if self.receiver.may_accept() && !self.is_paused(cx) {
             self.receiver.offer = Some(offer);
@@ -122,6 +123,7 @@ impl Session {
         // The runs must fit in the message, at 31 bytes each. Omitted dots are sent again.
         let staged = cx.space.intake.stage.usable(&cx.space.overlay, &cx.space.heads, CHUNK_RUNS)?;
         self.receiver.round += 1;
+        self.receiver.owes_report = false;
         cx.space.stats.bulk_started += 1;
         *cx.download =
             Some(Download::new(cx.space, cx.now, cx.id, self.receiver.round, staged.clone(), deep));

@@ -33,7 +33,8 @@ impl Session {
         } else {
             self.proof.claim(cx.space, key)?
         };
-        let dropped = self.schedule.take_dropped(cx.space.is_sending_paused());
+        let owes_report = core::mem::take(&mut self.receiver.owes_report);
+        let dropped = self.schedule.take_dropped(cx.space.is_sending_paused()) || owes_report;
         let (vector, me) = self.summary.build(cx.space, &mut self.names, key, asked.unwrap_or_default())?;
         cx.send(&Message::Hello(Hello {
             version: PROTOCOL,

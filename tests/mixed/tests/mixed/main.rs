@@ -43,6 +43,13 @@ fn a_device_that_turns_its_feed_on_during_a_removal_converges() {
     Network::run(261_065_796_586);
 }
 
+/// Regression: a request crossed an offer of the release. The device dropped the download and declined the offer. The release
+/// counted the snapshot as delivered, and sent nothing more.
+#[test]
+fn a_request_that_crosses_a_declined_offer_of_the_release_converges() {
+    Network::run(950_629_558_278);
+}
+
 /// Regression: two replicas wrote one log entry at one place. Only the release shows it twice, and the comparison failed.
 #[test]
 fn a_log_entry_that_the_release_repeats_is_shown_once() {
