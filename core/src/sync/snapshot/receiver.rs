@@ -12,8 +12,8 @@ pub(crate) struct SnapshotReceiver {
     pub(in crate::sync) offer: Option<Offer>,
     /// The number of snapshots requested on this stream.
     pub(in crate::sync) round: u32,
-    /// An offer has ended a download, and no other has begun. Release 0.1.0 may still send that snapshot and count it as
-    /// delivered, so the next hello reports a drop.
+    /// An offer has ended a download. Release 0.1.0 may still send that snapshot and count it as delivered, so a later hello
+    /// reports a drop.
     pub(in crate::sync) owes_report: bool,
     /// Entries in a snapshot are not signed by their authors, so only a peer that may write may send one.
     is_read_only: bool,

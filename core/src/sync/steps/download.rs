@@ -123,7 +123,6 @@ impl Session {
         // The runs must fit in the message, at 31 bytes each. Omitted dots are sent again.
         let staged = cx.space.intake.stage.usable(&cx.space.overlay, &cx.space.heads, CHUNK_RUNS)?;
         self.receiver.round += 1;
-        self.receiver.owes_report = false;
         cx.space.stats.bulk_started += 1;
         *cx.download =
             Some(Download::new(cx.space, cx.now, cx.id, self.receiver.round, staged.clone(), deep));

@@ -33,8 +33,11 @@ impl Session {
         } else {
             self.proof.claim(cx.space, key)?
         };
-        let owes_report = core::mem::take(&mut self.receiver.owes_report);
-        let dropped = self.schedule.take_dropped(cx.space.is_sending_paused()) || owes_report;
+        let is_paused = cx.space.is_sending_paused();
+        // An earlier report would cancel the accepted snapshot, or come with an outdated vector.
+        let may_report = !is_paused && cx.own_download().is_none() && !cx.space.is_merging();
+        let owes_report = may_report && core::mem::take(&mut self.receiver.owes_report);
+        let dropped = self.schedule.take_dropped(is_paused) || owes_report;
         let (vector, me) = self.summary.build(cx.space, &mut self.names, key, asked.unwrap_or_default())?;
         cx.send(&Message::Hello(Hello {
             version: PROTOCOL,

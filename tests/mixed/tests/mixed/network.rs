@@ -1,5 +1,7 @@
 //! One schedule: devices of both versions write, lose their streams, crash and upgrade. Then the network heals.
 
+mod crossing;
+
 use std::collections::{BTreeMap, VecDeque};
 
 use fastrand::Rng;
