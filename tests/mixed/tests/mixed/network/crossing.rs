@@ -44,6 +44,28 @@ impl Network {
         network
     }
 
+    /// The release writes again, and the device will request a snapshot before it reads the offer.
+    fn cause_crossing(&mut self) {
+        self.write(RELEASE);
+        self.save(RELEASE);
+        // A repair after a fork makes such a request. This frame, right after the hello, causes one without a fork.
+        self.streams.entry((RELEASE, DEVICE)).or_default().insert(1, vec![BULK_OFFER]);
+    }
+
+    /// A random step that keeps the stream. A new stream would hide the fault.
+    fn step_while_connected(&mut self) {
+        let number = self.rng.u8(..2);
+        match self.rng.u8(..10) {
+            0 => self.write(number),
+            1..3 => self.tell(number, Stimulus::Save),
+            3 => {
+                self.now += self.rng.u64(..4000);
+                self.tell(number, Stimulus::Tick);
+            }
+            _ => self.deliver(),
+        }
+    }
+
     fn save(&mut self, number: u8) {
         while self.node(number).device.is_saving() {
             self.tell(number, Stimulus::Save);
@@ -66,10 +88,7 @@ impl Network {
 #[test]
 fn a_device_that_accepts_the_offer_gets_the_later_write() {
     let mut network = Network::with_open_offer();
-    network.write(RELEASE);
-    network.save(RELEASE);
-    // A repair after a fork makes such a request. This frame, right after the hello, causes one without a fork.
-    network.streams.entry((RELEASE, DEVICE)).or_default().insert(1, vec![BULK_OFFER]);
+    network.cause_crossing();
     (0..2).for_each(|_| network.deliver());
     assert!(network.is_sent(DEVICE, RELEASE, BULK_ASK));
     network.deliver_all(DEVICE, RELEASE);
@@ -77,4 +96,16 @@ fn a_device_that_accepts_the_offer_gets_the_later_write() {
     assert!(network.is_sent(DEVICE, RELEASE, ACCEPT));
     network.heal();
     network.judge();
+}
+
+#[test]
+fn the_devices_converge_whatever_follows_the_crossing() {
+    for seed in 0..20 {
+        println!("seed {seed}");
+        let mut network = Network { rng: Rng::with_seed(seed), ..Network::with_open_offer() };
+        network.cause_crossing();
+        (0..network.rng.u8(..60)).for_each(|_| network.step_while_connected());
+        network.heal();
+        network.judge();
+    }
 }
