@@ -31,7 +31,7 @@ pub(crate) fn tarball(package: &Path, folder: &Path) -> Result<PathBuf, String> 
 pub(crate) fn build(top: &Path) -> Result<(), String> {
     let package = &top.join(PACKAGE);
     run(package, "node scripts/version.mjs")
-        .map_err(|problem| format!("{problem}; the npm package needs Node 20 or later"))?;
+        .map_err(|problem| format!("{problem}; the npm package needs Node 26 or later"))?;
     setup::install_missing(top)?;
     install_tools(package)?;
     files::remove(&package.join("dist"))?;

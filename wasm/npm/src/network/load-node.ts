@@ -1,4 +1,4 @@
-/** The network module in Node, and the WebSocket that Node 20 lacks. */
+/** The network module in Node, and its WebSocket. Node's own cannot be terminated, and delivers many messages in one task. */
 import { createRequire } from "node:module";
 
 import { ModuleFile } from "../bytes-node.js";
