@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
+use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Config, SnapshotPolicy};
 use rejoin::claims::wire::hub_at;
 use rejoin::net::host::Task;
@@ -15,11 +16,11 @@ use thiserror::Error;
 use tokio::sync::mpsc;
 
 use crate::links::Links;
-use crate::member::Member;
+use crate::member::{Member, Raft};
 use crate::members::MOST_HUBS;
 use crate::requests::Requests;
 use crate::store::{Failure, Machine, Store};
-use crate::types::{Hub, Raft};
+use crate::types::Hub;
 use crate::{election, proposer};
 
 /// Requests that may wait for the log. Further ones wait for a place.
@@ -78,17 +79,17 @@ impl Settings {
         Ok(named)
     }
 
-    /// Raft sends a heartbeat every 375 ms, and a follower begins an election after 1.2 to 1.8 s of silence.
+    /// Raft sends a heartbeat every 250 ms, and a follower begins an election after 1.2 to 1.4 s of silence.
     fn raft(&self) -> Config {
         Config {
             heartbeat_interval: 250,
             election_timeout_min: 500,
             election_timeout_max: 700,
-            // `election.rs` decides that.
+            // `election.rs` decides when to begin an election, also for a former leader that starts again.
             enable_elect: false,
+            enable_leader_restore: Some(false),
             snapshot_policy: SnapshotPolicy::LogsSinceLast(self.snapshot_entries.max(1)),
             max_in_snapshot_log_to_keep: self.snapshot_entries / 5,
-            snapshot_max_chunk_size: 256 * 1024,
             install_snapshot_timeout: 20_000,
             ..Config::default()
         }
@@ -142,7 +143,7 @@ impl Agreement {
             let raft = raft.map_err(|error| unusable(error.into()))?;
             // Until Raft has published its first state, the hub would look as if it were in no group.
             raft.is_initialized().await.map_err(|error| unusable(error.into()))?;
-            let (vouched, contact, changing) = Default::default();
+            let (vouched, contact, arriving, changing) = Default::default();
             let member = Arc::new(Member {
                 raft: raft.clone(),
                 machine,
@@ -151,6 +152,7 @@ impl Agreement {
                 named,
                 vouched,
                 contact,
+                arriving,
                 changing,
             });
             let (proposals, proposed) = mpsc::channel(WAITING);
@@ -165,8 +167,8 @@ impl Agreement {
     /// Waits until the hub can no longer take part, for example because its disk is full. The others go on without it.
     pub async fn failed(&self) -> AgreeError {
         let mut metrics = self.raft.metrics();
-        let stopped = metrics.wait_for(|now| now.running_state.is_err()).await;
-        let why = stopped.ok().and_then(|now| now.running_state.clone().err());
+        let stopped = metrics.wait_until(|now| now.running_state.is_err()).await;
+        let why = stopped.ok().and_then(|now| now.running_state.err());
         AgreeError::File {
             path: self.path.clone(),
             why: why.map_or_else(|| "Raft has stopped".into(), |why| why.to_string()),

@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use tracing::{debug, info};
 
-use crate::links::Greeting;
 use crate::lock;
 use crate::member::{Member, is_majority};
+use crate::messages::Greeting;
 use crate::types::Hub;
 
 /// The pause between two rounds, and the wait for a greeting.

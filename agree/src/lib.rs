@@ -24,7 +24,8 @@
 //! | `election` | founding the group, and deciding when an election may begin |
 //! | `proposer` | the leader's task that writes requests and time to the log |
 //! | `member` | this hub's view of the group |
-//! | `links` | messages to other hubs |
+//! | `links` | calls to other hubs |
+//! | `messages` | what hubs send each other |
 //! | `store` | log, vote and snapshot in one file |
 //! | `types` | the types that Raft carries |
 //! | `claims` | the state machine, without IO |
@@ -36,6 +37,7 @@ mod election;
 mod links;
 mod member;
 mod members;
+mod messages;
 mod proposer;
 mod requests;
 #[doc(hidden)]

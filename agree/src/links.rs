@@ -1,27 +1,23 @@
-//! The messages between hubs, and Raft's side of sending them.
+//! Sends messages to other hubs, for Raft and for the other modules.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use openraft::error::{InstallSnapshotError, RPCError, RaftError, RemoteError, Unreachable};
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{Backoff, RPCOption};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
-};
-use openraft::{LogId, RaftNetwork, RaftNetworkFactory, Vote};
+use openraft::raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse};
+use openraft::{RaftNetworkFactory, RaftNetworkV2};
 use rejoin::PeerId;
-use rejoin::claims::wire::Id;
 use rejoin::core::codec;
 use rejoin::net::network::Network;
 use rejoin::net::network::calls::{CallError, Protocol};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
-use tokio::task::JoinHandle;
 
 use crate::lock;
-use crate::types::{Hub, Seat, Types};
+use crate::messages::{Appended, Message, Piece, Received};
+use crate::types::{Hub, Seat, Snapshot, Types, Vote};
 
 /// Carries a [`Message`]. A hub that cannot answer it sends no bytes.
 pub(crate) const AGREE: Protocol = Protocol::new("/rejoin/agree/1", 1 << 20);
@@ -34,27 +30,6 @@ const DIAL_PAUSE: Duration = Duration::from_millis(500);
 const APPEND_TIME: Duration = Duration::from_secs(1);
 /// The pause before Raft sends to a hub again that it did not reach.
 const RETRY: Duration = Duration::from_millis(100);
-
-/// Raft's messages name the seat that they are for.
-#[derive(Serialize, Deserialize)]
-pub(crate) enum Message {
-    /// Asks for a [`Greeting`].
-    Hello,
-    Vote(Seat, VoteRequest<Seat>),
-    Append(Seat, AppendEntriesRequest<Types>),
-    Snapshot(Seat, InstallSnapshotRequest<Types>),
-}
-
-/// What a hub says of itself.
-#[derive(Serialize, Deserialize)]
-pub(crate) struct Greeting {
-    pub(crate) seat: Seat,
-    pub(crate) has_leader: bool,
-    /// The hubs in its log. Empty if it was never in a group.
-    pub(crate) members: Vec<Id>,
-    /// The hubs that it was started with, in order.
-    pub(crate) named: Vec<Id>,
-}
 
 /// Cheap to clone.
 #[derive(Clone)]
@@ -107,7 +82,7 @@ impl RaftNetworkFactory<Types> for Links {
     type Network = Link;
 
     async fn new_client(&mut self, seat: Seat, hub: &Hub) -> Link {
-        Link { links: self.clone(), seat, hub: hub.clone(), appending: None }
+        Link { links: self.clone(), seat, hub: hub.clone() }
     }
 }
 
@@ -116,76 +91,67 @@ pub(crate) struct Link {
     links: Links,
     seat: Seat,
     hub: Hub,
-    /// The last call with entries or a heartbeat, until Raft has taken its answer.
-    appending: Option<(Appended, AppendCall)>,
 }
-
-type AppendCall = JoinHandle<Result<AppendEntriesResponse<Seat>, CallError>>;
-
-/// What the answer to an append depends on: the leader, the entry before, and the last entry.
-type Appended = (Vote<Seat>, Option<LogId<Seat>>, Option<LogId<Seat>>);
-
-type Sent<T, E = openraft::error::Infallible> = Result<T, RPCError<Seat, Hub, RaftError<Seat, E>>>;
 
 impl Link {
     async fn send<T: Serialize + DeserializeOwned>(
         &self,
         message: Message,
-        option: RPCOption,
-    ) -> Result<T, Unreachable> {
-        self.links
-            .ask(&self.hub, AGREE, &message, option.hard_ttl())
-            .await
-            .map_err(|error| Unreachable::new(&error))
+        within: Duration,
+    ) -> Result<T, Unreachable<Types>> {
+        self.links.ask(&self.hub, AGREE, &message, within).await.map_err(|error| Unreachable::new(&error))
     }
 }
 
-impl RaftNetwork<Types> for Link {
-    async fn vote(&mut self, request: VoteRequest<Seat>, option: RPCOption) -> Sent<VoteResponse<Seat>> {
-        Ok(self.send(Message::Vote(self.seat, request), option).await?)
+impl RaftNetworkV2<Types> for Link {
+    type SnapshotData = Vec<u8>;
+
+    async fn vote(
+        &mut self,
+        request: VoteRequest<Types>,
+        option: RPCOption,
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
+        Ok(self.send(Message::Vote(self.seat, request.vote, request.last_log_id), option.hard_ttl()).await?)
     }
 
-    /// Raft gives up after one heartbeat, and asks again. The call goes on, and the repetition takes its answer. Otherwise a
-    /// follower with a slow disk would never count.
+    /// Raft suggests to wait for one heartbeat. Then a follower with a slow disk would never count.
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Sent<AppendEntriesResponse<Seat>> {
-        let about = (request.vote, request.prev_log_id, request.entries.last().map(|entry| entry.log_id));
-        let (links, hub, message) =
-            (self.links.clone(), self.hub.clone(), Message::Append(self.seat, request));
-        let send =
-            || (about, tokio::spawn(async move { links.ask(&hub, AGREE, &message, APPEND_TIME).await }));
-        let answer = match self.appending.take().filter(|(earlier, _)| *earlier == about) {
-            // The follower still needs this heartbeat.
-            Some((_, late)) if late.is_finished() && about.2.is_none() => {
-                self.appending = Some(send());
-                late.await
-            }
-            earlier => {
-                let answer = (&mut self.appending.insert(earlier.unwrap_or_else(send)).1).await;
-                self.appending = None;
-                answer
-            }
-        };
-        let answer =
-            answer.map_err(|error| Unreachable::new(&error))?.map_err(|error| Unreachable::new(&error))?;
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
+        let (before, last) = (request.prev_log_id, request.last_log_id());
+        let answer: Appended = self.send(Message::Append(self.seat, request), APPEND_TIME).await?;
         lock(&self.links.answered).insert(self.seat, Instant::now());
-        Ok(answer)
+        Ok(answer.result(before, last).ok_or_else(|| Unreachable::from_string("its answer is impossible"))?)
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        request: InstallSnapshotRequest<Types>,
+        vote: Vote,
+        snapshot: Snapshot,
+        cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         option: RPCOption,
-    ) -> Sent<InstallSnapshotResponse<Seat>, InstallSnapshotError> {
-        let answer: Result<_, InstallSnapshotError> =
-            self.send(Message::Snapshot(self.seat, request), option).await?;
-        answer.map_err(|error| RemoteError::new(self.seat, RaftError::APIError(error)).into())
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
+        let send = async {
+            let mut voted = vote;
+            for piece in Piece::all(vote, &snapshot) {
+                let answer: Received =
+                    self.send(Message::Snapshot(self.seat, piece), option.hard_ttl()).await?;
+                voted = answer.map_err(|_| Unreachable::from_string("it lacks a piece of the snapshot"))?;
+                if voted > vote {
+                    break;
+                }
+            }
+            Ok(SnapshotResponse::new(voted))
+        };
+        tokio::select! {
+            sent = send => sent,
+            closed = cancel => Err(closed.into()),
+        }
     }
 
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(RETRY))
+    fn backoff(&self) -> Option<Backoff> {
+        Some(Backoff::new(std::iter::repeat(RETRY)))
     }
 }

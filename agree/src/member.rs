@@ -6,20 +6,23 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::{Instant as _, ServerState};
 use rejoin::PeerId;
 use rejoin::claims::wire::{Id, Status};
-use tokio::sync::watch;
 
-use crate::links::{AGREE, Greeting, Links, Message};
+use crate::links::{AGREE, Links};
 use crate::lock;
+use crate::messages::{Arriving, Greeting, Message};
 use crate::store::Machine;
-use crate::types::{Hub, Members, Raft, Seat};
+use crate::types::{Hub, Members, Seat, Types};
 
-/// A follower has lost its leader after this long without a message: two heartbeats.
+/// A follower has lost its leader after this long without a message: three heartbeats.
 const SILENCE: Duration = Duration::from_millis(800);
-/// A leader has lost its majority after this many milliseconds without its answer.
-const UNANSWERED_MS: u64 = 1200;
+/// A leader has lost its majority after this long without its answer.
+const UNANSWERED: Duration = Duration::from_millis(1200);
+
+pub(crate) type Raft = openraft::Raft<Types, Machine>;
 
 pub(crate) struct Member {
     pub(crate) raft: Raft,
@@ -32,6 +35,7 @@ pub(crate) struct Member {
     pub(crate) vouched: Mutex<BTreeSet<PeerId>>,
     /// When a message of the leader was last accepted.
     pub(crate) contact: Mutex<Option<Instant>>,
+    pub(crate) arriving: Mutex<Arriving>,
     /// Held while the hubs are changed.
     pub(crate) changing: tokio::sync::Mutex<()>,
 }
@@ -43,7 +47,7 @@ impl Member {
 
     /// The newest members in the log.
     pub(crate) fn members(&self) -> Arc<Members> {
-        self.raft.server_metrics().borrow().membership_config.clone()
+        self.raft.server_metrics().borrow_watched().membership_config.clone()
     }
 
     pub(crate) fn is_member(&self, peer: &PeerId) -> bool {
@@ -64,9 +68,11 @@ impl Member {
     /// The leader, if it was in contact lately. Raft itself keeps a leader that is cut off.
     pub(crate) fn leader(&self) -> Option<Seat> {
         let metrics = self.raft.metrics();
-        let now = metrics.borrow();
+        let now = metrics.borrow_watched();
         let is_alive = match now.state {
-            ServerState::Leader => now.millis_since_quorum_ack.is_some_and(|millis| millis < UNANSWERED_MS),
+            // The only voter needs no answers, and gets none.
+            ServerState::Leader if now.membership_config.voter_ids().eq([self.seat]) => true,
+            ServerState::Leader => now.last_quorum_acked.is_some_and(|at| at.elapsed() < UNANSWERED),
             ServerState::Shutdown => false,
             _ => lock(&self.contact).is_some_and(|at| at.elapsed() < SILENCE),
         };
@@ -75,7 +81,7 @@ impl Member {
 
     /// Waits until the leader is no longer this one.
     pub(crate) async fn leader_gone(&self, leader: Seat) {
-        let mut changes: watch::Receiver<_> = self.raft.server_metrics();
+        let mut changes = self.raft.server_metrics();
         while self.leader() == Some(leader) {
             if let Ok(Err(_)) = tokio::time::timeout(SILENCE / 8, changes.changed()).await {
                 return;
@@ -86,7 +92,7 @@ impl Member {
     /// Waits until Raft has stopped.
     pub(crate) async fn stopped(&self) {
         // An error means that Raft's task has ended.
-        let _ = self.raft.metrics().wait_for(|now| now.running_state.is_err()).await;
+        let _ = self.raft.metrics().wait_until(|now| now.running_state.is_err()).await;
     }
 
     pub(crate) fn greeting(&self) -> Greeting {
@@ -125,7 +131,7 @@ impl Member {
     }
 
     pub(crate) fn status(&self) -> Status {
-        let (leader, now) = (self.leader(), self.raft.metrics().borrow().clone());
+        let (leader, now) = (self.leader(), self.raft.metrics().borrow_watched().clone());
         let length = now.last_log_index.map_or(0, |last| last + 1);
         let members = now.membership_config.membership();
         let hubs = members.nodes().filter_map(|(seat, hub)| {

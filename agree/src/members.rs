@@ -1,4 +1,4 @@
-//! Adds and removes hubs, on the leader. A change of the voters passes through joint consensus.
+//! Adds and removes hubs, on the leader. If the old and the new majorities may be disjoint, the change passes through joint consensus.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,8 +9,9 @@ use rejoin::core::codec;
 use rejoin::net::network::calls::CallError;
 use rejoin::{Multiaddr, PeerId};
 
-use crate::links::{AGREE, Greeting, Message};
+use crate::links::AGREE;
 use crate::member::{Member, is_majority};
+use crate::messages::{Greeting, Message};
 use crate::types::{Hub, Members, Seat};
 
 /// The most hubs of a group. One more may be there to replace another.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use openraft::ServerState;
+use openraft::async_runtime::WatchReceiver as _;
 use rejoin::claims::wire::{Act, Id, Reply};
 use rejoin::net::keys::random;
 use tokio::sync::{mpsc, oneshot};
@@ -30,12 +31,12 @@ pub(crate) struct Proposal {
 pub(crate) async fn run(member: Arc<Member>, mut proposals: mpsc::Receiver<Proposal>) {
     let mut metrics = member.raft.server_metrics();
     loop {
-        let Ok(vote) = metrics.wait_for(|now| now.state == ServerState::Leader).await.map(|now| now.vote)
+        let Ok(vote) = metrics.wait_until(|now| now.state == ServerState::Leader).await.map(|now| now.vote)
         else {
             return;
         };
         let deposed = async {
-            metrics.wait_for(|now| now.state != ServerState::Leader || now.vote != vote).await.is_ok()
+            metrics.wait_until(|now| now.state != ServerState::Leader || now.vote != vote).await.is_ok()
         };
         tokio::select! {
             _ = deposed => {}

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use openraft::error::RaftError;
-use openraft::raft::AppendEntriesResponse;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::raft::VoteRequest;
 use rejoin::PeerId;
 use rejoin::claims::wire::{Id, PROTOCOL, Reply, Request, Status};
 use rejoin::core::codec;
@@ -12,9 +12,10 @@ use rejoin::net::network::calls::Serving;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
 
-use crate::links::{AGREE, FORWARD, Message};
+use crate::links::{AGREE, FORWARD};
 use crate::lock;
 use crate::member::Member;
+use crate::messages::{Appended, Message, Piece, Received};
 use crate::proposer::Proposal;
 
 /// The longest wait for the leader's answer, and for a change of the hubs. The loss of the leader ends the wait sooner.
@@ -60,27 +61,34 @@ impl Requests {
         let Member { raft, seat: own, contact, .. } = &*self.member;
         match codec::decode(bytes) {
             Ok(Message::Hello) => Some(codec::encode(&self.member.greeting())),
-            Ok(Message::Vote(seat, request)) if seat == *own => {
-                raft.vote(request).await.ok().map(|it| codec::encode(&it))
+            Ok(Message::Vote(seat, vote, last)) if seat == *own => {
+                Some(codec::encode(&raft.vote(VoteRequest::new(vote, last)).await.ok()?))
             }
             Ok(Message::Append(seat, request)) if seat == *own => {
-                raft.append_entries(request).await.ok().map(|answer| {
-                    if !matches!(answer, AppendEntriesResponse::HigherVote(_)) {
-                        *lock(contact) = Some(Instant::now());
-                    }
-                    codec::encode(&answer)
-                })
-            }
-            Ok(Message::Snapshot(seat, request)) if seat == *own => {
-                match raft.install_snapshot(request).await {
-                    Err(RaftError::Fatal(_)) => None,
-                    answer => Some(codec::encode(
-                        &answer.map_err(|error| error.into_api_error().expect("it is not fatal")),
-                    )),
+                let last = request.last_log_id();
+                let answer = Appended::of(raft.append_entries(request).await.ok()?, last);
+                if !matches!(answer, Appended::HigherVote(_)) {
+                    *lock(contact) = Some(Instant::now());
                 }
+                Some(codec::encode(&answer))
+            }
+            Ok(Message::Snapshot(seat, piece)) if seat == *own => {
+                Some(codec::encode(&self.receive(piece).await?))
             }
             _ => None,
         }
+    }
+
+    /// Returns `None` if Raft has stopped.
+    async fn receive(&self, piece: Piece) -> Option<Received> {
+        let Member { raft, arriving, .. } = &*self.member;
+        let (own, leaders) = (raft.server_metrics().borrow_watched().vote, piece.vote);
+        // A deposed leader must not disturb the snapshot of its successor.
+        let added = if own > leaders { Ok(None) } else { lock(arriving).add(piece) };
+        Some(match added {
+            Ok(Some(snapshot)) => Ok(raft.install_full_snapshot(leaders, snapshot).await.ok()?.vote),
+            incomplete => incomplete.map(|_| own),
+        })
     }
 
     async fn of_follower(self, bytes: Vec<u8>) -> Vec<u8> {

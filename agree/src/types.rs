@@ -1,7 +1,8 @@
 //! The types that Raft carries.
 
-use std::io::Cursor;
+use std::fmt;
 
+use openraft::type_config::alias;
 use rejoin::claims::wire::{Act, Id, Reply, hub_at};
 use rejoin::{Multiaddr, PeerId};
 use serde::{Deserialize, Serialize};
@@ -40,10 +41,47 @@ pub struct Batch {
     pub acts: Vec<(Option<Id>, Act)>,
 }
 
+impl fmt::Display for Batch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} requests", self.acts.len())
+    }
+}
+
 openraft::declare_raft_types!(
     /// The choice of types for Raft.
-    pub Types: D = Batch, R = Vec<Reply>, NodeId = Seat, Node = Hub, SnapshotData = Cursor<Vec<u8>>
+    pub Types: D = Batch, R = Vec<Reply>, NodeId = Seat, Node = Hub
 );
 
-pub(crate) type Raft = openraft::Raft<Types>;
-pub(crate) type Members = openraft::StoredMembership<Seat, Hub>;
+/// An entry of the log.
+pub type Entry = alias::EntryOf<Types>;
+/// The leader and the index of an entry.
+pub type LogId = alias::LogIdOf<Types>;
+/// The leader that a hub has chosen or accepted.
+pub type Vote = alias::VoteOf<Types>;
+pub(crate) type Members = alias::StoredMembershipOf<Types>;
+pub(crate) type Meta = alias::SnapshotMetaOf<Types>;
+/// Its data is the encoded table of claims.
+pub(crate) type Snapshot = alias::SnapshotOf<Types, Vec<u8>>;
+
+/// What a snapshot covers, as it is stored and sent. Raft's own type drops the name, so its bytes would not be canonical.
+#[derive(Clone, PartialEq, Serialize, Deserialize)]
+pub(crate) struct About {
+    pub(crate) last: Option<LogId>,
+    pub(crate) members: Members,
+    pub(crate) name: String,
+}
+
+impl About {
+    pub(crate) fn new(last: Option<LogId>, members: Members) -> Self {
+        // Equal logs give equal bytes, so the index names the snapshot on every hub.
+        Self { last, members, name: last.map_or(0, |last| last.index).to_string() }
+    }
+
+    pub(crate) fn of(meta: &Meta) -> Self {
+        Self::new(meta.last_log_id, meta.last_membership.clone())
+    }
+
+    pub(crate) fn with(self, claims: Vec<u8>) -> Snapshot {
+        Snapshot { meta: Meta { last_log_id: self.last, last_membership: self.members }, snapshot: claims }
+    }
+}

@@ -136,7 +136,8 @@ async fn confirm(data: &Path, request: &Request) -> Result<(), Failure> {
         }
         true
     };
-    dispatch::run(data, &Request::parse(words, None)?, &mut collect).await?;
+    // Only the command itself decides the exit code.
+    let _ = dispatch::run(data, &Request::parse(words, None)?, &mut collect).await?;
     if warnings.is_empty() {
         return Ok(());
     }

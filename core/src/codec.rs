@@ -13,6 +13,7 @@ use core::fmt;
 use core::marker::PhantomData;
 use core::ops::Deref;
 
+use postcard::BufferFull;
 use postcard::ser_flavors::Flavor;
 use serde::de::{self, DeserializeOwned, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -29,33 +30,10 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 
 /// Encodes a value at the end of `bytes`.
 pub(crate) fn append<T: Serialize + ?Sized>(value: &T, bytes: Vec<u8>) -> Vec<u8> {
-    postcard::serialize_with_flavor(value, Appended(bytes)).expect("types of this crate encode into memory")
+    postcard::serialize_with_flavor(value, bytes).expect("types of this crate encode into memory")
 }
 
 const ROOM: usize = 128;
-
-/// A serializer output that appends to a vector. `postcard::to_extend` would run an iterator for every byte.
-struct Appended(Vec<u8>);
-
-impl Flavor for Appended {
-    type Output = Vec<u8>;
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0.extend_from_slice(bytes);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<Vec<u8>> {
-        Ok(self.0)
-    }
-}
 
 /// Decodes untrusted bytes. They must be canonical and within bounds, with no trailing bytes.
 pub fn decode<T: DeserializeOwned + Serialize>(mut bytes: &[u8]) -> Result<T, CodecError> {
@@ -111,19 +89,21 @@ struct Expected<'a>(&'a [u8]);
 
 impl Flavor for Expected<'_> {
     type Output = bool;
+    type PushError = BufferFull;
+    type FinalizeError = !;
 
     #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+    fn try_push(&mut self, byte: u8) -> Result<(), BufferFull> {
         let expected = self.0.split_off_first().filter(|expected| **expected == byte);
-        expected.map(drop).ok_or(postcard::Error::SerializeBufferFull)
+        expected.map(drop).ok_or(BufferFull)
     }
 
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0 = self.0.strip_prefix(bytes).ok_or(postcard::Error::SerializeBufferFull)?;
+    fn try_extend(&mut self, bytes: &[u8]) -> Result<(), BufferFull> {
+        self.0 = self.0.strip_prefix(bytes).ok_or(BufferFull)?;
         Ok(())
     }
 
-    fn finalize(self) -> postcard::Result<bool> {
+    fn finalize(self) -> Result<bool, !> {
         Ok(self.0.is_empty())
     }
 }

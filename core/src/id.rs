@@ -146,39 +146,48 @@ macro_rules! bytes_name {
 
 bytes_name!(
     /// A space: the unit of sharing, access and sync. BLAKE3 of its genesis.
-    SpaceId, 32
+    SpaceId,
+    32
 );
 bytes_name!(
     /// The public Ed25519 key of a device. It verifies the writes of the device's replicas.
-    DeviceKey, 32
+    DeviceKey,
+    32
 );
 bytes_name!(
     /// An Ed25519 signature.
-    Signature, 64
+    Signature,
+    64
 );
 bytes_name!(
     /// Head of a replica's hash chain after some delta.
-    Chain, 32
+    Chain,
+    32
 );
 bytes_name!(
     /// Hash of one entry: replica, seq, timestamp, row key and payload.
-    ContentHash, 16
+    ContentHash,
+    16
 );
 bytes_name!(
     /// Root of the canonical tree over a whole state. Equal roots mean equal data.
-    Root, 32
+    Root,
+    32
 );
 bytes_name!(
     /// Hash of a whole version vector.
-    VectorDigest, 16
+    VectorDigest,
+    16
 );
 bytes_name!(
     /// The random part of a replica id.
-    Nonce, 16
+    Nonce,
+    16
 );
 bytes_name!(
     /// The id of a signed membership record of a closed space.
-    RecordId, 32
+    RecordId,
+    32
 );
 
 /// The prefix of a record id, as stored in a nonce.
@@ -451,7 +460,7 @@ mod tests {
         let json = serde_json::to_string(&chain).unwrap();
         assert_eq!(json.len(), 66);
         assert_eq!(serde_json::from_str::<Chain>(&json).unwrap(), chain);
-        assert_eq!(postcard::to_allocvec(&chain).unwrap(), [0xab; 32]);
+        assert_eq!(postcard::to_vec(&chain).unwrap(), [0xab; 32]);
         assert!(serde_json::from_str::<Chain>("\"ABab\"").is_err());
     }
 }

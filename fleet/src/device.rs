@@ -1,7 +1,6 @@
 //! What a device does about a fleet: it finds the holders of its spaces, and admits the hubs to a closed space.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -90,7 +89,7 @@ struct Trail {
 ///
 /// It asks a peer of a ticket once it is connected, and any peer that has stopped serving a space. A node that is no hub
 /// is asked once in ten minutes.
-pub async fn follow(node: &Node) -> Infallible {
+pub async fn follow(node: &Node) -> ! {
     let (mut trails, mut no_hubs) = (HashMap::<SpaceId, Trail>::new(), HashMap::<PeerId, Instant>::new());
     let mut previous_look = Duration::ZERO;
     loop {

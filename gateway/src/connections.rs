@@ -1,7 +1,6 @@
 //! Accepts connections, and bounds what each one can hold: its headers, and the time of a slow client.
 //! When the gateway stops, each connection finishes its request.
 
-use std::convert::Infallible;
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
@@ -101,7 +100,7 @@ async fn converse(mut stream: TcpStream, handler: Option<Arc<Handler>>, stop: St
                 Some(handler) => events_until(handler.answer(request).await, stop.clone().begins()),
                 None => closing(Problem::new(Kind::Unavailable, full).retry_in(PATIENCE).into()),
             };
-            Ok::<_, Infallible>(if stop.has_begun() { closing(reply) } else { reply })
+            Ok::<_, !>(if stop.has_begun() { closing(reply) } else { reply })
         })
     });
     let mut server = http1::Builder::new();

@@ -1,4 +1,4 @@
-//! Runs the fuzz targets of the workspace `fuzz`, which needs a nightly compiler and cargo-fuzz.
+//! Runs the fuzz targets of the workspace `fuzz`, which needs cargo-fuzz.
 
 use std::fs;
 use std::path::Path;
@@ -7,9 +7,9 @@ use crate::command::Line;
 
 /// Seconds for each target, unless asked otherwise.
 pub(crate) const SECONDS: u32 = 60;
-/// The targets contain no `unsafe`. An address sanitizer would find nothing, and halve the speed.
-const BUILD: &str = "cargo +nightly fuzz build --sanitizer none";
-const RUN: &str = "cargo +nightly fuzz run --sanitizer none";
+/// The targets contain no `unsafe`. An address sanitizer would find nothing, halve the speed, and need nightly Rust.
+const BUILD: &str = "cargo fuzz build --sanitizer none";
+const RUN: &str = "cargo fuzz run --sanitizer none";
 const SEEDS: &str = "cargo run --quiet -p rejoin-fuzz -- seeds fuzz/corpus";
 /// How libFuzzer's output names the end of loading the corpus, the number of runs, and the file of a failing input.
 const LOADED: &str = "\tINITED";
@@ -72,7 +72,7 @@ pub(crate) fn build(top: &Path) -> Result<(), String> {
         let line = Line::parse(command);
         println!("==> {line}");
         if !line.start(top)?.success() {
-            let hint = "it needs `rustup toolchain install nightly` and `cargo install cargo-fuzz`";
+            let hint = "it needs `cargo install cargo-fuzz`";
             return Err(format!("`{line}` failed; {hint}"));
         }
     }

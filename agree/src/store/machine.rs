@@ -1,38 +1,33 @@
 //! Applies the log to the table of claims, and keeps snapshots of that table.
 
-use std::io::Cursor;
+use std::io;
 use std::sync::{Arc, Mutex};
 
-use openraft::storage::RaftStateMachine;
-use openraft::{Entry, EntryPayload, LogId, RaftSnapshotBuilder, Snapshot, StorageError};
+use futures::{Stream, TryStreamExt as _};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{EntryPayload, RaftSnapshotBuilder};
 use redb::ReadableTable as _;
 use rejoin::claims::wire::Reply;
 use rejoin::core::codec;
 
-use super::{About, Failure, SNAPSHOT, Store, failed};
+use super::{Failure, SNAPSHOT, Store};
 use crate::claims::Claims;
 use crate::lock;
-use crate::types::{Batch, Members, Seat, Types};
-
-type Stored<T> = Result<T, StorageError<Seat>>;
+use crate::types::{About, Batch, Entry, LogId, Members, Meta, Snapshot, Types};
 
 #[derive(Default)]
 struct Applied {
-    last: Option<LogId<Seat>>,
+    last: Option<LogId>,
     members: Members,
     claims: Claims,
 }
 
 impl Applied {
     fn of(about: &About, claims: &[u8]) -> Result<Self, Failure> {
-        Ok(Self {
-            last: about.last_log_id,
-            members: about.last_membership.clone(),
-            claims: codec::decode(claims)?,
-        })
+        Ok(Self { last: about.last, members: about.members.clone(), claims: codec::decode(claims)? })
     }
 
-    fn apply(&mut self, Entry { log_id, payload }: Entry<Types>) -> Vec<Reply> {
+    fn apply(&mut self, Entry { log_id, payload }: Entry) -> Vec<Reply> {
         self.last = Some(log_id);
         match payload {
             EntryPayload::Blank => {}
@@ -78,74 +73,72 @@ impl Store {
         self.write(|tx| {
             let mut table = tx.open_table(SNAPSHOT)?;
             let kept = table.get("about")?.map(|kept| codec::decode::<About>(kept.value())).transpose()?;
-            if kept.is_none_or(|kept| kept.last_log_id < about.last_log_id) {
+            if kept.is_none_or(|kept| kept.last < about.last) {
                 table.insert("about", codec::encode(about).as_slice())?;
                 table.insert("claims", claims)?;
             }
             Ok(())
         })?;
-        self.covered.send_modify(|covered| *covered = about.last_log_id.max(*covered));
+        self.covered.send_modify(|covered| *covered = about.last.max(*covered));
         Ok(())
     }
 }
 
-fn snapshot((meta, claims): (About, Vec<u8>)) -> Snapshot<Types> {
-    Snapshot { meta, snapshot: Box::new(Cursor::new(claims)) }
-}
-
 impl RaftSnapshotBuilder<Types> for Machine {
-    async fn build_snapshot(&mut self) -> Stored<Snapshot<Types>> {
+    type SnapshotData = Vec<u8>;
+
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         let applied = self.applied.clone();
         let build = move |store: &Store| {
             let now = lock(&applied);
-            // Equal logs give equal bytes, so the index names the snapshot on every hub.
-            let snapshot_id = now.last.map_or(0, |last| last.index).to_string();
-            let about = About { last_log_id: now.last, last_membership: now.members.clone(), snapshot_id };
+            let about = About::new(now.last, now.members.clone());
             let claims = codec::encode(&now.claims);
             drop(now);
             store.keep_snapshot(&about, &claims)?;
-            Ok(snapshot((about, claims)))
+            Ok(about.with(claims))
         };
-        self.store.blocking(build).await.map_err(failed)
+        self.store.blocking(build).await
     }
 }
 
 impl RaftStateMachine<Types> for Machine {
+    type SnapshotData = Vec<u8>;
     type SnapshotBuilder = Self;
 
-    async fn applied_state(&mut self) -> Stored<(Option<LogId<Seat>>, Members)> {
+    async fn applied_state(&mut self) -> io::Result<(Option<LogId>, Members)> {
         let applied = lock(&self.applied);
         Ok((applied.last, applied.members.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Stored<Vec<Vec<Reply>>>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>, IntoIter: Send> + Send,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut applied = lock(&self.applied);
-        Ok(entries.into_iter().map(|entry| applied.apply(entry)).collect())
+        while let Some((entry, responder)) = entries.try_next().await? {
+            let replies = lock(&self.applied).apply(entry);
+            if let Some(responder) = responder {
+                responder.send(replies);
+            }
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> Self {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Stored<Box<Cursor<Vec<u8>>>> {
-        Ok(Box::default())
-    }
-
-    async fn install_snapshot(&mut self, about: &About, claims: Box<Cursor<Vec<u8>>>) -> Stored<()> {
-        let about = about.clone();
+    async fn install_snapshot(&mut self, meta: &Meta, claims: Vec<u8>) -> io::Result<()> {
+        let about = About::of(meta);
         let install = move |store: &Store| {
-            let applied = Applied::of(&about, claims.get_ref())?;
-            store.keep_snapshot(&about, claims.get_ref()).map(|()| applied)
+            let applied = Applied::of(&about, &claims)?;
+            store.keep_snapshot(&about, &claims).map(|()| applied)
         };
-        let applied = self.store.blocking(install).await.map_err(failed)?;
+        let applied = self.store.blocking(install).await?;
         *lock(&self.applied) = applied;
         Ok(())
     }
 
-    async fn get_current_snapshot(&mut self) -> Stored<Option<Snapshot<Types>>> {
-        Ok(self.store.blocking(Store::snapshot).await.map_err(failed)?.map(snapshot))
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
+        Ok(self.store.blocking(Store::snapshot).await?.map(|(about, claims)| about.with(claims)))
     }
 }

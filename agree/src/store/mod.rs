@@ -12,12 +12,13 @@ mod log;
 mod machine;
 
 use std::fs::File;
+use std::io;
 use std::path::Path;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use openraft::{AnyError, LogId, SnapshotMeta, StorageError, StorageIOError};
 use redb::{
-    Database, ReadTransaction, ReadableDatabase as _, StorageBackend, TableDefinition, WriteTransaction,
+    Database, ReadTransaction, ReadableDatabase as _, ReadableTable as _, StorageBackend, TableDefinition,
+    WriteTransaction,
 };
 use rejoin::PeerId;
 use rejoin::claims::wire::Id;
@@ -28,7 +29,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
-use crate::types::{Hub, Seat};
+use crate::types::{About, LogId, Seat};
 pub use machine::Machine;
 
 /// The version of the file. It covers the encoding of openraft's types.
@@ -42,7 +43,6 @@ const LOG: TableDefinition<'static, u64, &[u8]> = TableDefinition::new("log");
 
 /// Why the file cannot be used.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
-type About = SnapshotMeta<Seat, Hub>;
 
 /// The file. Cheap to clone.
 #[derive(Clone)]
@@ -51,7 +51,7 @@ pub struct Store {
     database: Arc<RwLock<Option<Database>>>,
     seat: Seat,
     /// The last entry that the stored snapshot covers.
-    covered: watch::Sender<Option<LogId<Seat>>>,
+    covered: watch::Sender<Option<LogId>>,
 }
 
 impl Store {
@@ -61,7 +61,7 @@ impl Store {
             let fresh = path.with_extension("new");
             let file =
                 owners_file(&fresh, File::options().read(true).write(true).create(true).truncate(true))?;
-            drop(Self::on(builder().create_with_backend(redb::backends::FileBackend::new(file)?)?, owner)?);
+            drop(Self::on(builder().create_with_backend(redb::backends::FileBackend::new(file))?, owner)?);
             put_in_place(&fresh, path)?;
         }
         Self::on(builder().open(path)?, owner)
@@ -96,9 +96,7 @@ impl Store {
                 );
             }
         }
-        store
-            .covered
-            .send_replace(store.read::<About>(SNAPSHOT, "about")?.and_then(|about| about.last_log_id));
+        store.covered.send_replace(store.read::<About>(SNAPSHOT, "about")?.and_then(|about| about.last));
         Ok(store)
     }
 
@@ -124,8 +122,8 @@ impl Store {
     }
 
     fn read<T: Serialize + DeserializeOwned>(&self, table: Named, name: &str) -> Result<Option<T>, Failure> {
-        let found = self.begin_read()?.open_table(table)?.get(name)?;
-        Ok(found.map(|bytes| codec::decode(bytes.value())).transpose()?)
+        let table = self.begin_read()?.open_table(table)?;
+        Ok(table.get(name)?.map(|bytes| codec::decode(bytes.value())).transpose()?)
     }
 
     fn write(&self, change: impl FnOnce(&WriteTransaction) -> Result<(), Failure>) -> Result<(), Failure> {
@@ -136,13 +134,13 @@ impl Store {
         })
     }
 
-    /// Runs work that waits for the disk on a blocking thread.
+    /// Runs work that waits for the disk on a blocking thread. Raft stops at any error.
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, Failure> {
+    ) -> io::Result<T> {
         let store = self.clone();
-        tokio::task::spawn_blocking(move || work(&store)).await?
+        tokio::task::spawn_blocking(move || work(&store)).await?.map_err(io::Error::other)
     }
 }
 
@@ -155,9 +153,4 @@ fn builder() -> redb::Builder {
 fn put(tx: &WriteTransaction, name: &str, value: &impl Serialize) -> Result<(), Failure> {
     tx.open_table(FACTS)?.insert(name, codec::encode(value).as_slice())?;
     Ok(())
-}
-
-/// Raft stops at any such error.
-fn failed(failure: Failure) -> StorageError<Seat> {
-    StorageIOError::write(AnyError::error(failure)).into()
 }

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use openraft::Vote;
 use openraft::storage::RaftLogStorage as _;
+use openraft::{RaftLogReader as _, Vote};
 use rejoin_agree::store::Store;
 
 use crate::device;

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::raft::{AppendEntriesRequest, VoteRequest};
-use openraft::{CommittedLeaderId, Entry, EntryPayload, LogId, Membership, Vote};
+use openraft::raft::AppendEntriesRequest;
+use openraft::{EntryPayload, Membership};
 use rejoin::claims::wire::{Act, Id};
 use rejoin::core::codec::encode;
 use rejoin_agree::claims::{Claims, Stamp};
-use rejoin_agree::types::{Batch, Hub, Types};
+use rejoin_agree::types::{Batch, Entry, Hub, Types, Vote};
 
 use crate::{claim, device};
 
@@ -21,7 +21,7 @@ const FORMAT_1: &str = "\
 #[test]
 fn the_bytes_are_those_of_format_1() {
     let (log_id, vote, device) =
-        (LogId::new(CommittedLeaderId::new(3, 7), 9), Vote::new_committed(3, 7), Some(Id(device())));
+        (openraft::testing::log_id::<Types>(3, 7, 9), Vote::new_committed(3, 7), Some(Id(device())));
     let release = Act::Release { key: "k".into(), holder: Some("ada".into()), revision: None };
     let acts = [
         Act::Allow { device, is_allowed: true },
@@ -34,12 +34,12 @@ fn the_bytes_are_those_of_format_1() {
     claims.advance(Some(stamp));
     let replies = acts.clone().map(|act| claims.apply(None, act));
     let batch = Batch { term: 3, stamp, acts: acts.map(|act| (None, act)).into() };
-    let members = Membership::new(vec![BTreeSet::from([7])], BTreeMap::from([(7, Hub::default())]));
+    let members = Membership::new(vec![BTreeSet::from([7])], BTreeMap::from([(7, Hub::default())])).unwrap();
     let entries = [EntryPayload::Blank, EntryPayload::Normal(batch), EntryPayload::Membership(members)];
-    let entries = entries.map(|payload| Entry::<Types> { log_id, payload }).into();
+    let entries = entries.map(|payload| Entry { log_id, payload }).into();
     let append =
         AppendEntriesRequest::<Types> { vote, prev_log_id: Some(log_id), entries, leader_commit: None };
-    let bytes = encode(&(append, VoteRequest::new(vote, Some(log_id)), claims, replies));
+    let bytes = encode(&(append, (vote, Some(log_id)), claims, replies));
     let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(hex, FORMAT_1);
 }

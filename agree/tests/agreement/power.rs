@@ -3,18 +3,14 @@
 //! A script votes, appends, truncates, takes and receives snapshots, and purges. Each image must hold the state after a step between
 //! the last acknowledged one and the last started one. Then the power is cut again while that opening repairs the file.
 
-use std::io::Cursor;
 use std::time::Duration;
 
 use openraft::storage::{RaftLogStorage as _, RaftLogStorageExt as _, RaftStateMachine as _};
-use openraft::{
-    CommittedLeaderId, Entry, EntryPayload, LogId, RaftLogReader as _, RaftSnapshotBuilder as _,
-    SnapshotMeta, Vote,
-};
+use openraft::{EntryPayload, RaftLogReader as _, RaftSnapshotBuilder as _, SnapshotMeta};
 use rejoin::core::codec;
 use rejoin_agree::claims::{Claims, Stamp};
 use rejoin_agree::store::{Failure, Machine, Store};
-use rejoin_agree::types::{Batch, Types};
+use rejoin_agree::types::{Batch, Entry, LogId, Types, Vote};
 use rejoin_testkit::{sample_or, setting};
 
 use crate::disk::{Event, Pages, TestDisk};
@@ -25,10 +21,10 @@ use crate::{claim, device};
 /// All that a hub finds when it starts.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct Contents {
-    vote: Option<Vote<u64>>,
-    log: Vec<Entry<Types>>,
-    purged: Option<LogId<u64>>,
-    snapshot: (Option<LogId<u64>>, Claims),
+    vote: Option<Vote>,
+    log: Vec<Entry>,
+    purged: Option<LogId>,
+    snapshot: (Option<LogId>, Claims),
 }
 
 async fn contents(disk: TestDisk) -> Result<Contents, Failure> {
@@ -42,8 +38,8 @@ async fn contents(disk: TestDisk) -> Result<Contents, Failure> {
     })
 }
 
-fn log_id(term: u64, index: u64) -> LogId<u64> {
-    LogId::new(CommittedLeaderId::new(term, 1), index)
+fn log_id(term: u64, index: u64) -> LogId {
+    openraft::testing::log_id::<Types>(term, 1, index)
 }
 
 /// Runs steps on a store, and keeps a model of its contents after each.
@@ -94,15 +90,18 @@ impl Script {
         let vote = Vote::new(self.term, 1);
         self.begin(|next| next.vote = Some(vote));
         self.store.save_vote(&vote).await.unwrap();
-        let last = self.now().log.pop().expect("it has appended").log_id;
         self.begin(|next| drop(next.log.pop()));
-        self.store.truncate(last).await.unwrap();
+        let kept = self.now().log.last().expect("it has appended two").log_id;
+        self.store.truncate_after(Some(kept)).await.unwrap();
     }
 
     async fn take_snapshot(&mut self) {
         let log = self.now().log;
         let last = log.last().expect("it has appended").log_id;
-        self.machine.apply(log).await.unwrap();
+        self.machine
+            .apply(futures::stream::iter(log.into_iter().map(|entry| Ok((entry, None)))))
+            .await
+            .unwrap();
         let claims = self.machine.read(Claims::clone);
         self.begin(|next| next.snapshot = (Some(last), claims));
         self.machine.build_snapshot().await.unwrap();
@@ -115,7 +114,7 @@ impl Script {
         let (last, mut claims) = (log_id(self.term, self.next_index() + 9), self.now().snapshot.1);
         claims.apply(None, claim(&last.to_string(), "bo", Some(60)));
         let about = SnapshotMeta { last_log_id: Some(last), ..SnapshotMeta::default() };
-        let bytes = Box::new(Cursor::new(codec::encode(&claims)));
+        let bytes = codec::encode(&claims);
         self.begin(|next| next.snapshot = (Some(last), claims));
         self.disk.note(Event::Started(self.models.len()));
         self.models.push(Contents { log: Vec::new(), purged: Some(last), ..self.now() });

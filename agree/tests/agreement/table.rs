@@ -1,11 +1,11 @@
 //! The rules of the state machine.
 
 use openraft::storage::RaftStateMachine as _;
-use openraft::{CommittedLeaderId, Entry, EntryPayload, LogId};
+use openraft::{Entry, EntryPayload};
 use rejoin::claims::wire::{Act, Id, Reply};
 use rejoin_agree::claims::{CLAIM_BYTES, Claims, ROOM_BYTES, Stamp};
 use rejoin_agree::store::{Machine, Store};
-use rejoin_agree::types::Batch;
+use rejoin_agree::types::{Batch, Types};
 
 use crate::disk::TestDisk;
 use crate::{claim, device};
@@ -73,7 +73,7 @@ fn a_change_of_leader_never_shortens_a_lease() {
 async fn time_that_was_read_in_an_earlier_term_does_not_count() {
     let mut machine = Machine::open(Store::on_backend(TestDisk::new(Vec::new()), device()).unwrap()).unwrap();
     let entry = |index, [read_in, appended_in]: [u64; 2], stamp, holder| Entry {
-        log_id: LogId::new(CommittedLeaderId::new(appended_in, 1), index),
+        log_id: openraft::testing::log_id::<Types>(appended_in, 1, index),
         payload: EntryPayload::Normal(Batch {
             term: read_in,
             stamp,
@@ -86,8 +86,8 @@ async fn time_that_was_read_in_an_earlier_term_does_not_count() {
         entry(2, [1, 3], at(1, 0), "bo"),
         entry(3, [1, 3], at(1, 60), "bo"),
     ];
-    let replies = machine.apply(log).await.unwrap();
-    assert!(matches!(&replies[2][..], [Reply::Held(by)] if by.holder == "ada"), "{replies:?}");
+    machine.apply(futures::stream::iter(log.map(|entry| Ok((entry, None))))).await.unwrap();
+    assert_eq!(holder(&mut machine.read(Claims::clone)).as_deref(), Some("ada"));
 }
 
 #[test]

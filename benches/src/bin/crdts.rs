@@ -58,7 +58,7 @@ impl MapReplica for MapOf {
     }
 
     fn save(&mut self) -> Option<Vec<u8>> {
-        Some(postcard::to_stdvec(&self.rows).expect(SOUND))
+        Some(postcard::to_vec(&self.rows).expect(SOUND))
     }
 
     fn load(bytes: &[u8], id: u64) -> Self {
@@ -109,7 +109,7 @@ impl SetReplica for SetOf {
     }
 
     fn saved(&mut self) -> usize {
-        postcard::to_stdvec(&self.elements).expect(SOUND).len()
+        postcard::to_vec(&self.elements).expect(SOUND).len()
     }
 }
 
@@ -136,7 +136,7 @@ impl CounterReplica for CounterOf {
     }
 
     fn saved(&mut self) -> usize {
-        postcard::to_stdvec(&self.counter).expect(SOUND).len()
+        postcard::to_vec(&self.counter).expect(SOUND).len()
     }
 }
 

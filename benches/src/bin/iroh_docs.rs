@@ -112,11 +112,11 @@ impl MapReplica for Replica {
         let (me, them) = ([1; 32], [2; 32]);
         let mut next = Some(self.document().sync_initial_message().expect(SOUND));
         while let Some(question) = next {
-            traffic.count(postcard::to_stdvec(&question).expect(SOUND).len());
+            traffic.count(postcard::to_vec(&question).expect(SOUND).len());
             let answer =
                 block_on(other.document().sync_process_message(question, me, &mut theirs)).expect(SOUND);
             let Some(answer) = answer else { break };
-            traffic.count(postcard::to_stdvec(&answer).expect(SOUND).len());
+            traffic.count(postcard::to_vec(&answer).expect(SOUND).len());
             next = block_on(self.document().sync_process_message(answer, them, &mut mine)).expect(SOUND);
         }
         let fetched = [self.fetch(other), other.fetch(self)];

@@ -1,5 +1,10 @@
 //! Bad input: garbage on the TCP port, garbage on the control socket, and a member that violates the protocol.
 
+#![expect(
+    unreachable_code,
+    reason = "the derived behaviour passes on the events of a protocol that has none"
+)]
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::os::unix::net::UnixStream;

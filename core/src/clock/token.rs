@@ -133,7 +133,7 @@ mod tests {
             });
             let token = Token::from(Frontier::from_dots(dots));
             let json = serde_json::to_string(&token).unwrap();
-            let bytes = postcard::to_allocvec(&token).unwrap();
+            let bytes = postcard::to_vec(&token).unwrap();
             token.to_string().parse() == Ok(token.clone())
                 && serde_json::from_str::<Token>(&json).unwrap() == token
                 && postcard::from_bytes::<Token>(&bytes).unwrap() == token

@@ -48,7 +48,9 @@ use crate::row::{DataError, Entry, Object, ReadRows, RowKey, WriteRows};
 
 view!(
     /// A counter that does not fall below zero. See the [module page](crate::crdt).
-    BoundedCounterView, BOUNDED_COUNTER, kept
+    BoundedCounterView,
+    BOUNDED_COUNTER,
+    kept
 );
 
 /// A standalone [`BoundedCounterView`].

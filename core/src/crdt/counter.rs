@@ -39,11 +39,13 @@ use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows}
 
 view!(
     /// A counter that only grows. See the [module page](crate::crdt).
-    GCounterView, G_COUNTER
+    GCounterView,
+    G_COUNTER
 );
 view!(
     /// A counter that goes up and down, and back to zero. See the [module page](crate::crdt).
-    PnCounterView, PN_COUNTER
+    PnCounterView,
+    PN_COUNTER
 );
 
 /// A standalone [`GCounterView`].

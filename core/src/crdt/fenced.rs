@@ -17,7 +17,9 @@ use crate::value::{Value, ValueError, decode_element};
 
 view!(
     /// One value; the highest token wins. See the [module page](crate::crdt).
-    FencedView, FENCED, kept
+    FencedView,
+    FENCED,
+    kept
 );
 
 /// A standalone [`FencedView`].

@@ -12,7 +12,8 @@ use crate::value::Value;
 
 view!(
     /// A switch where enable wins. See the [module page](crate::crdt).
-    FlagView, FLAG
+    FlagView,
+    FLAG
 );
 
 /// A standalone [`FlagView`].

@@ -45,7 +45,8 @@ use crate::value::Value;
 
 view!(
     /// A list in which concurrent insertions do not interleave. See the [module page](crate::crdt).
-    ListView, LIST
+    ListView,
+    LIST
 );
 
 /// A standalone [`ListView`].

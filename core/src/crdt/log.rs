@@ -44,7 +44,8 @@ use crate::value::Value;
 
 view!(
     /// An append-only log. See the [module page](crate::crdt).
-    LogView, LOG
+    LogView,
+    LOG
 );
 
 /// A standalone [`LogView`].

@@ -29,7 +29,8 @@ use crate::value::{Value, decode_element, from_value, to_value};
 
 view!(
     /// A map where the newest value of a key wins, and a put wins over a concurrent remove. See the [module page](crate::crdt).
-    LwwMapView, LWW_MAP
+    LwwMapView,
+    LWW_MAP
 );
 
 /// A standalone [`LwwMapView`].

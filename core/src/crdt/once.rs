@@ -37,7 +37,8 @@ use crate::row::{DataError, Entry, Object, Payload, ReadRows, RowKey, WriteRows}
 
 view!(
     /// The idempotency keys that were used. See the [module page](crate::crdt).
-    OnceView, ONCE
+    OnceView,
+    ONCE
 );
 
 /// Bytes of a hash in an element. No other element of a counter has this length.

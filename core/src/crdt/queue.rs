@@ -45,7 +45,8 @@ use crate::value::Value;
 
 view!(
     /// A work queue: each job is done at least once. See the [module page](crate::crdt).
-    QueueView, QUEUE
+    QueueView,
+    QUEUE
 );
 
 /// A standalone [`QueueView`].

@@ -23,11 +23,13 @@ use crate::value::{Value, from_value, to_value};
 
 view!(
     /// One value; the newest wins. See the [module page](crate::crdt).
-    LwwRegisterView, LWW_REGISTER
+    LwwRegisterView,
+    LWW_REGISTER
 );
 view!(
     /// One value, or all that were written concurrently. See the [module page](crate::crdt).
-    MvRegisterView, MV_REGISTER
+    MvRegisterView,
+    MV_REGISTER
 );
 
 /// A standalone [`LwwRegisterView`].

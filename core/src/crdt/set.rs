@@ -21,7 +21,8 @@ use crate::value::{Value, decode_element};
 
 view!(
     /// A set where add wins. See the [module page](crate::crdt).
-    OrSetView, OR_SET
+    OrSetView,
+    OR_SET
 );
 
 /// A standalone [`OrSetView`].

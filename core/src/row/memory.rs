@@ -2,7 +2,6 @@
 
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
-use core::convert::Infallible;
 use core::ops::Bound;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -187,19 +186,13 @@ impl Dots for &Rows {
 }
 
 impl Holder for Rows {
-    type Error = Infallible;
+    type Error = !;
 
     fn seen(&self, dot: &Dot) -> bool {
         self.vv.contains(dot)
     }
 
-    fn live_within(
-        &self,
-        replica: &ReplicaId,
-        first: u64,
-        last: u64,
-        most: usize,
-    ) -> Result<Vec<u64>, Infallible> {
+    fn live_within(&self, replica: &ReplicaId, first: u64, last: u64, most: usize) -> Result<Vec<u64>, !> {
         if first > last {
             return Ok(Vec::new());
         }
@@ -207,7 +200,7 @@ impl Holder for Rows {
         Ok(range.map(|(dot, _)| dot.seq).take(most).collect())
     }
 
-    fn insert(&mut self, key: &RowKey, entry: Entry) -> Result<(), Infallible> {
+    fn insert(&mut self, key: &RowKey, entry: Entry) -> Result<(), !> {
         let row = self.rows.entry(key.clone()).or_default();
         if let Err(at) = row.binary_search_by_key(&entry.dot, |held| held.dot) {
             self.dots.insert(entry.dot, key.clone());
@@ -216,7 +209,7 @@ impl Holder for Rows {
         Ok(())
     }
 
-    fn remove(&mut self, dot: &Dot) -> Result<(), Infallible> {
+    fn remove(&mut self, dot: &Dot) -> Result<(), !> {
         if let Some(key) = self.dots.remove(dot)
             && let Some(row) = self.rows.get_mut(&key)
         {

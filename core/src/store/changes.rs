@@ -3,7 +3,6 @@
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
-use core::convert::Infallible;
 use core::fmt;
 
 use once_cell::race::OnceBox;
@@ -48,7 +47,7 @@ impl Encoded {
 
     fn of(layer: &Layer) -> Self {
         let mut encoded = Self::with_capacity(layer.len(), layer.bytes());
-        let Ok(()) = layer.visit::<Infallible>(&mut |table, key, value| {
+        let Ok(()) = layer.visit::<!>(&mut |table, key, value| {
             encoded.push(table, key, value);
             Ok(())
         });

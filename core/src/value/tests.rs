@@ -89,7 +89,7 @@ fn every_conversion_round_trips() {
         let element = encode_element(&value);
         let json = json_exact(&value);
         Value::decode(&bytes).unwrap() == value
-            && postcard::from_bytes::<Value>(&postcard::to_allocvec(&value).unwrap()).unwrap() == value
+            && postcard::from_bytes::<Value>(&postcard::to_vec(&value).unwrap()).unwrap() == value
             && serde_json::from_str::<Value>(&serde_json::to_string(&json).unwrap()).unwrap() == json
             && serde_json::from_value::<Value>(serde_json::to_value(&json).unwrap()).unwrap() == json
             && to_value(&value).unwrap() == value
@@ -228,7 +228,7 @@ fn lengths_end_at_the_limits() {
     assert_eq!(encode_element(&text(KEY_BYTES)), Err(ValueError::ElementTooLong));
     assert_eq!(encode_element(&list([text(KEY_BYTES)])), Err(ValueError::ElementTooLong));
     assert_eq!(decode_element(&[6; KEY_BYTES + 1]), Err(ValueError::ElementTooLong));
-    assert!(postcard::to_allocvec(&text(PAYLOAD_BYTES)).is_err());
+    assert!(postcard::to_vec(&text(PAYLOAD_BYTES)).is_err());
 }
 
 #[test]

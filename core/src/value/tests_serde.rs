@@ -329,6 +329,6 @@ fn millis_are_plain_integers_elsewhere() {
     assert_eq!(serde_json::to_string(&Millis(5)).unwrap(), "5");
     assert_eq!(serde_json::from_str::<Millis>("5").unwrap(), Millis(5));
     assert_eq!(serde_json::from_str::<Millis>(r#"{"$time":5}"#).unwrap(), Millis(5));
-    assert_eq!(postcard::to_allocvec(&Millis(-1)).unwrap(), postcard::to_allocvec(&-1i64).unwrap());
+    assert_eq!(postcard::to_vec(&Millis(-1)).unwrap(), postcard::to_vec(&-1i64).unwrap());
     assert_eq!(postcard::from_bytes::<Millis>(&[1]).unwrap(), Millis(-1));
 }

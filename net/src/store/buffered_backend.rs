@@ -21,7 +21,7 @@ use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 use rejoin_core::store::StoreError;
 
 use super::checksums::pages;
@@ -116,7 +116,7 @@ impl BufferedBackend {
         if self.is_given_up() { Err(io::Error::other(GIVEN_UP)) } else { Ok(()) }
     }
 
-    fn change(&self, change: Change<'_>) -> io::Result<()> {
+    fn change(&self, change: Change<'_>) -> Result<(), BackendError> {
         self.in_use()?;
         let _order = self.0.order.lock().unwrap_or_else(PoisonError::into_inner);
         let is_buffering = self.0.buffer.read().unwrap_or_else(PoisonError::into_inner).is_some();
@@ -131,7 +131,7 @@ impl BufferedBackend {
             Some(buffer) => buffer,
             None => buffer.insert(Buffer::above(&self.0.disk)?),
         };
-        buffer.take(&self.0.disk, change)
+        Ok(buffer.take(&self.0.disk, change)?)
     }
 }
 
@@ -142,12 +142,12 @@ impl fmt::Debug for BufferedBackend {
 }
 
 impl StorageBackend for BufferedBackend {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let buffer = self.0.buffer.read().unwrap_or_else(PoisonError::into_inner);
-        buffer.as_ref().map_or_else(|| self.0.disk.len(), |buffer| Ok(buffer.len))
+        Ok(buffer.as_ref().map_or_else(|| self.0.disk.len(), |buffer| Ok(buffer.len))?)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let buffer = self.0.buffer.read().unwrap_or_else(PoisonError::into_inner);
         match &*buffer {
             Some(buffer) => buffer.read(&self.0.disk, offset, out)?,
@@ -162,18 +162,18 @@ impl StorageBackend for BufferedBackend {
         // Check after the read: the page may have been overwritten during it.
         self.in_use()?;
         // After a failure the file is never marked as closed, so the next opening verifies it.
-        checked.map_err(io::Error::other).inspect_err(|error| drop(self.fail(io_error(error))))
+        Ok(checked.map_err(io::Error::other).inspect_err(|error| drop(self.fail(io_error(error))))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.change(Change::SetLen(len))
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.change(Change::Sync)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.change(Change::Write(offset, data.into()))
     }
 }
@@ -318,26 +318,26 @@ mod tests {
     struct SlowFile(Arc<Barrier>);
 
     impl StorageBackend for SlowFile {
-        fn len(&self) -> io::Result<u64> {
+        fn len(&self) -> Result<u64, BackendError> {
             Ok(0)
         }
 
-        fn read(&self, _: u64, _: &mut [u8]) -> io::Result<()> {
-            Err(ErrorKind::UnexpectedEof.into())
+        fn read(&self, _: u64, _: &mut [u8]) -> Result<(), BackendError> {
+            Err(BackendError::Unsupported)
         }
 
-        fn set_len(&self, _: u64) -> io::Result<()> {
-            Err(ErrorKind::Unsupported.into())
+        fn set_len(&self, _: u64) -> Result<(), BackendError> {
+            Err(BackendError::Unsupported)
         }
 
-        fn sync_data(&self) -> io::Result<()> {
+        fn sync_data(&self) -> Result<(), BackendError> {
             self.0.wait();
             self.0.wait();
             Ok(())
         }
 
-        fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
-            Err(ErrorKind::Unsupported.into())
+        fn write(&self, _: u64, _: &[u8]) -> Result<(), BackendError> {
+            Err(BackendError::Unsupported)
         }
     }
 
@@ -391,7 +391,7 @@ mod tests {
                 apply(&mut model, &change);
                 backend.change(change).expect("it is buffered");
             }
-            let read = |offset: u64, out: &mut [u8]| backend.read(offset, out);
+            let read = |offset: u64, out: &mut [u8]| Ok(backend.read(offset, out)?);
             let is_shown = bytes(&read, backend.len().expect("memory")) == model;
             let read = |offset: u64, out: &mut [u8]| disk.read(offset, out);
             let is_held = bytes(&read, disk.len().expect("memory")) == untouched;

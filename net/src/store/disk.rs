@@ -80,7 +80,7 @@ impl Disk {
         self.access(|backend| self.apply_to(backend, change))
     }
 
-    fn apply_to(&self, backend: &dyn StorageBackend, change: &Change<'_>) -> io::Result<()> {
+    fn apply_to(&self, backend: &dyn StorageBackend, change: &Change<'_>) -> Result<(), BackendError> {
         let done = match change {
             Change::Write(offset, data) => {
                 self.written_end.fetch_max(offset + data.len() as u64, Ordering::Relaxed);
@@ -131,9 +131,12 @@ impl Disk {
         *self.directory.lock().unwrap_or_else(PoisonError::into_inner) = lock;
     }
 
-    fn access<T>(&self, access: impl FnOnce(&dyn StorageBackend) -> io::Result<T>) -> io::Result<T> {
+    fn access<T>(
+        &self,
+        access: impl FnOnce(&dyn StorageBackend) -> Result<T, BackendError>,
+    ) -> io::Result<T> {
         let backend = self.backend.read().unwrap_or_else(PoisonError::into_inner);
-        access(backend.as_deref().ok_or_else(|| io::Error::other("the store is closed"))?)
+        Ok(access(backend.as_deref().ok_or_else(|| io::Error::other("the store is closed"))?)?)
     }
 }
 

@@ -4,7 +4,9 @@ use std::ops::ControlFlow;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock, Weak};
 
-use redb::{Database, ReadOnlyTable, ReadableDatabase, ReadableTableMetadata, WriteTransaction};
+use redb::{
+    Database, ReadOnlyTable, ReadableDatabase, ReadableTable as _, ReadableTableMetadata, WriteTransaction,
+};
 use rejoin_core::codec;
 use rejoin_core::store::{Commit, Merged, StoreError, Table, Visit};
 
@@ -195,7 +197,7 @@ impl Handle {
     pub(super) fn compact(&self) -> Result<(), StoreError> {
         let mut database = self.database.write().unwrap_or_else(PoisonError::into_inner);
         let database = database.as_mut().ok_or_else(closed)?;
-        let done = guard(|| database.compact().map(drop));
+        let done = guard(|| database.compact(redb::CompactionMode::Balanced).map(drop));
         self.backend.failure().map_or(done, Err)
     }
 

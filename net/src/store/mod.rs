@@ -37,6 +37,7 @@ mod pack;
 mod pending;
 mod place;
 mod readers;
+mod redb4;
 mod remains;
 mod rewrite;
 mod side;
@@ -146,10 +147,7 @@ impl RedbStore {
     /// Opens a store on any redb backend. An empty backend becomes an empty store.
     ///
     /// [`Self::open`] does the same with a file. Tests use this to inject faults.
-    pub fn open_with_backend(
-        backend: impl StorageBackend,
-        options: &OpenOptions,
-    ) -> Result<(Self, Writer), OpenError> {
+    pub fn open_on(backend: impl StorageBackend, options: &OpenOptions) -> Result<(Self, Writer), OpenError> {
         let place = "the backend";
         Self::on(Shared::open(open::claim_backend(backend, place)?, options, place, true)?, place)
     }

@@ -10,7 +10,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use redb::backends::FileBackend;
-use redb::{Database, DatabaseError, ReadTransaction, ReadableDatabase, StorageBackend, TableHandle};
+use redb::{
+    Database, DatabaseError, ReadTransaction, ReadableDatabase, ReadableTable as _, StorageBackend,
+    TableHandle,
+};
 use rejoin_core::codec;
 use rejoin_core::store::{StoreError, Table};
 
@@ -25,7 +28,7 @@ use super::{FORMAT, OpenOptions};
 
 /// The offsets of the two commit slots. Each starts with its file format.
 const SLOTS: [usize; 2] = [64, 192];
-/// The file format of redb 3 and 4.
+/// The file format of redb 3 to 5.
 const REDB_FORMAT: u8 = 3;
 
 /// Opens the file at a path, which must be a store.
@@ -40,7 +43,7 @@ pub(super) fn claim(path: &Path) -> Result<Arc<Disk>, OpenError> {
         return Err(OpenError::NotAStore { place, why: "it is empty".into() });
     }
     let file = File::options().read(true).write(true).open(path).map_err(no_access)?;
-    claim_backend(backend(file, &place)?, &place)
+    claim_backend(FileBackend::new(file), &place)
 }
 
 /// Creates a store with `fill` under a temporary name, and renames it once it is complete and durable.
@@ -70,22 +73,18 @@ pub(super) fn fresh(path: &Path) -> Result<(PathBuf, Arc<Disk>), OpenError> {
     // An existing file is left over from an interrupted creation, unless its creator is still running and holds its
     // lock.
     let left = File::options().read(true).write(true).open(&fresh).ok();
-    let _left = left.map(|left| claim_backend(backend(left, &place)?, &place)).transpose()?;
+    let _left = left.map(|left| claim_backend(FileBackend::new(left), &place)).transpose()?;
     match fs::remove_file(&fresh) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(no_access(error)),
         _ => {}
     }
     let file =
         owners_file(&fresh, File::options().read(true).write(true).create_new(true)).map_err(no_access)?;
-    let disk = backend(file, &place).and_then(|backend| claim_backend(backend, &place));
+    let disk = claim_backend(FileBackend::new(file), &place);
     if disk.is_err() {
         let _ = fs::remove_file(&fresh);
     }
     Ok((fresh, disk?))
-}
-
-fn backend(file: File, place: &str) -> Result<FileBackend, OpenError> {
-    FileBackend::new(file).map_err(|error| refusal(error, place))
 }
 
 pub(super) fn claim_backend(backend: impl StorageBackend, place: &str) -> Result<Arc<Disk>, OpenError> {

@@ -93,11 +93,11 @@ impl Store for Remains {
 struct AsClosed(Mutex<File>);
 
 impl StorageBackend for AsClosed {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).metadata()?.len())
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         use std::io::{Read, Seek, SeekFrom};
         let mut file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         file.seek(SeekFrom::Start(offset))?;
@@ -109,16 +109,16 @@ impl StorageBackend for AsClosed {
         Ok(())
     }
 
-    fn set_len(&self, _: u64) -> io::Result<()> {
-        Err(ErrorKind::ReadOnlyFilesystem.into())
+    fn set_len(&self, _: u64) -> Result<(), BackendError> {
+        Err(BackendError::Io(ErrorKind::ReadOnlyFilesystem.into()))
     }
 
-    fn sync_data(&self) -> io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         Ok(())
     }
 
-    fn write(&self, _: u64, _: &[u8]) -> io::Result<()> {
-        Err(ErrorKind::ReadOnlyFilesystem.into())
+    fn write(&self, _: u64, _: &[u8]) -> Result<(), BackendError> {
+        Err(BackendError::Io(ErrorKind::ReadOnlyFilesystem.into()))
     }
 
     // A quarantined file has no writer, so report every lock as free.

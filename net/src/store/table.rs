@@ -51,7 +51,7 @@ impl<T: ReadableTable<Bytes, Bytes>> TableReader<T> {
     }
 
     pub(super) fn scan(&self, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        let pairs = guard(|| self.table.range::<&[u8]>(first..))?;
+        let pairs = guard(|| self.table.range(first..))?;
         let ascends = |previous: &[u8], key: &[u8]| previous < key;
         if self.room.is_none() {
             return walk(pairs, ascends, |_, key, value| Ok(visit(key, value)));
@@ -75,14 +75,14 @@ impl<T: ReadableTable<Bytes, Bytes>> TableReader<T> {
     pub(super) fn scan_back(&self, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
         let descends = |previous: &[u8], key: &[u8]| previous > key;
         let Some(room) = self.room else {
-            let pairs = guard(|| self.table.range::<&[u8]>(..end))?;
+            let pairs = guard(|| self.table.range(..end))?;
             return walk(pairs.rev(), descends, |_, key, value| Ok(visit(key, value)));
         };
         // The pack that would hold `end` may start below it.
         let top =
             pack_of(&self.table, end)?.filter(|(last, bytes)| !room.is_exceeded(last.value(), bytes.value()));
         let top = top.as_ref().map_or(Bound::Excluded(end), |(last, _)| Bound::Included(last.value()));
-        let pairs = guard(|| self.table.range::<&[u8]>((Bound::Unbounded, top)))?;
+        let pairs = guard(|| self.table.range((Bound::Unbounded, top)))?;
         let (mut end, mut entry) = (end.to_vec(), Unpacker::default());
         walk(pairs.rev(), descends, |previous, last, bytes| {
             if previous.is_some() && last >= end.as_slice() {
@@ -172,7 +172,7 @@ pub(super) fn pack_of<'a>(
     table: &'a impl ReadableTable<Bytes, Bytes>,
     key: &[u8],
 ) -> Result<Option<Pair<'a>>, StoreError> {
-    match guard(|| touched(table.range::<&[u8]>(key..)?.next()))? {
+    match guard(|| touched(table.range(key..)?.next()))? {
         Some((last, _)) if last.value() < key => Err(out_of_order()),
         found => Ok(found),
     }

@@ -10,7 +10,7 @@
 
 use std::sync::{Arc, Mutex, Weak};
 
-use redb::ReadableDatabase;
+use redb::{ReadableDatabase, ReadableTable as _};
 use rejoin_core::engine::SideRecord;
 use rejoin_core::store::{Commit, Merged, StoreError};
 
@@ -75,7 +75,8 @@ impl Writer {
     /// Reads a value of the host table, as of the newest durable transaction.
     pub fn host(&self, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.shared.ready()?.read(|database| {
-            let value = database.begin_read()?.open_table(HOST)?.get(key)?;
+            let table = database.begin_read()?.open_table(HOST)?;
+            let value = table.get(key)?;
             Ok(value.map(|value| value.value().to_vec()))
         })
     }
@@ -323,7 +324,7 @@ mod tests {
     /// Regression: a write failed just after `show` had taken its snapshot. `show` then gave up that snapshot's handle.
     #[test]
     fn a_snapshot_is_not_shown_after_its_handle_has_failed() {
-        let opened = RedbStore::open_with_backend(InMemoryBackend::new(), &OpenOptions::default());
+        let opened = RedbStore::open_on(InMemoryBackend::new(), &OpenOptions::default());
         let (_store, Writer { shared }) = opened.expect("it is new");
         let handle = shared.ready().expect("it is open");
         let tables = handle.tables().expect("it has not failed");

@@ -1,5 +1,7 @@
 //! The protocols of a node, and their limits.
 
+#![expect(unreachable_code, reason = "the derived code passes on the events of protocols that have none")]
+
 use std::time::Duration;
 
 use libp2p::identity::Keypair;

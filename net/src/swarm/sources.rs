@@ -6,7 +6,6 @@
 //! libp2p's `connection_limits` is not used, because it keeps an entry for each peer that has ever connected.
 
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::net::{IpAddr, Ipv6Addr};
 use std::task::{Context, Poll};
 
@@ -71,7 +70,7 @@ fn source(address: &Multiaddr) -> Option<IpAddr> {
 
 impl NetworkBehaviour for Sources {
     type ConnectionHandler = dummy::ConnectionHandler;
-    type ToSwarm = Infallible;
+    type ToSwarm = !;
 
     fn handle_pending_inbound_connection(
         &mut self,

@@ -14,7 +14,6 @@
 //! and further ones share a stream.
 
 use std::collections::VecDeque;
-use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -341,8 +340,8 @@ impl UpgradeInfo for Protocols {
 
 impl InboundUpgrade<libp2p::Stream> for Protocols {
     type Output = Negotiated;
-    type Error = Infallible;
-    type Future = Ready<Result<Negotiated, Infallible>>;
+    type Error = !;
+    type Future = Ready<Result<Negotiated, !>>;
 
     fn upgrade_inbound(self, stream: libp2p::Stream, protocol: StreamProtocol) -> Self::Future {
         ready(Ok((stream, protocol)))
@@ -351,8 +350,8 @@ impl InboundUpgrade<libp2p::Stream> for Protocols {
 
 impl OutboundUpgrade<libp2p::Stream> for Protocols {
     type Output = Negotiated;
-    type Error = Infallible;
-    type Future = Ready<Result<Negotiated, Infallible>>;
+    type Error = !;
+    type Future = Ready<Result<Negotiated, !>>;
 
     fn upgrade_outbound(self, stream: libp2p::Stream, protocol: StreamProtocol) -> Self::Future {
         ready(Ok((stream, protocol)))

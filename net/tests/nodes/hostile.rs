@@ -4,6 +4,11 @@
 //! panicked, and the process has grown by at most [`GROWTH`]. That bound covers both ends, because the attacker runs in
 //! the same process.
 
+#![expect(
+    unreachable_code,
+    reason = "the derived behaviour passes on the events of a protocol that has none"
+)]
+
 use std::sync::Once;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;

@@ -21,7 +21,7 @@ const ROOT: usize = 32 + 1 + 1;
 
 fn image() -> Vec<u8> {
     let disk = TestDisk::new(Vec::new());
-    let (store, writer) = RedbStore::open_with_backend(disk, &OpenOptions::default()).unwrap();
+    let (store, writer) = RedbStore::open_on(disk, &OpenOptions::default()).unwrap();
     let mut engine = engine(store);
     let object = Object::new(Kind::LWW_MAP, "tasks").unwrap();
     for number in 0..400_u32 {

@@ -17,7 +17,7 @@ type Operation = (u8, Vec<u8>, Option<Vec<u8>>);
 type Probe = (u8, Vec<u8>, u8);
 
 pub(crate) fn open(disk: &TestDisk) -> (RedbStore, Writer) {
-    RedbStore::open_with_backend(disk.clone(), &OpenOptions::default()).unwrap()
+    RedbStore::open_on(disk.clone(), &OpenOptions::default()).unwrap()
 }
 
 fn is_send<T: Send>(_: &T) {}
@@ -105,7 +105,7 @@ fn counting_reads_no_entries() {
     writer.commit(&Commit::new(1, entries.collect())).unwrap();
     drop((store, writer));
     let options = OpenOptions { cache_bytes: 1 << 20, verify_bytes: 0 };
-    let (store, _writer) = RedbStore::open_with_backend(disk.clone(), &options).unwrap();
+    let (store, _writer) = RedbStore::open_on(disk.clone(), &options).unwrap();
     let before = disk.state().reads;
     assert_eq!(store.count(Table::Stage).unwrap(), 5000);
     let counted = disk.state().reads;

@@ -48,8 +48,8 @@ pub(crate) fn survives(
     models: &[MemoryStore],
 ) -> Result<Record, String> {
     let disk = TestDisk::of(image.clone());
-    let (store, writer) = RedbStore::open_with_backend(disk.clone(), &OpenOptions::default())
-        .map_err(|error| error.to_string())?;
+    let (store, writer) =
+        RedbStore::open_on(disk.clone(), &OpenOptions::default()).map_err(|error| error.to_string())?;
     let found = contents(&store).map_err(|error| error.to_string())?;
     drop((store, writer));
     if !models[range.0..=range.1].contains(&found) {

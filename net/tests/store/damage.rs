@@ -48,7 +48,7 @@ pub(crate) fn drive(engine: &mut Engine<RedbStore>, writer: &Writer) {
 /// Returns the file and the contents of a store that an engine wrote and closed cleanly.
 fn written() -> (Vec<u8>, MemoryStore) {
     let disk = TestDisk::new(Vec::new());
-    let (store, writer) = RedbStore::open_with_backend(disk.clone(), &OpenOptions::default()).unwrap();
+    let (store, writer) = RedbStore::open_on(disk.clone(), &OpenOptions::default()).unwrap();
     let mut engine = engine(store);
     let object = Object::new(Kind::LWW_MAP, "tasks").unwrap();
     let mut random = Random(31);
@@ -71,7 +71,7 @@ fn written() -> (Vec<u8>, MemoryStore) {
 /// Opens a store, reads all of it, and runs the engine's check.
 fn end(bytes: &[u8], options: &OpenOptions, whole: &MemoryStore) -> End {
     let disk = TestDisk::new(bytes.to_vec());
-    let store = match RedbStore::open_with_backend(disk.clone(), options) {
+    let store = match RedbStore::open_on(disk.clone(), options) {
         Ok((store, _)) => store,
         Err(error) => {
             assert!(!matches!(error, OpenError::Unready { .. }), "nothing fails but the bytes: {error}");

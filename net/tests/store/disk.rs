@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 
-use redb::StorageBackend;
+use redb::{BackendError, StorageBackend};
 
 /// A recorded operation.
 #[derive(Clone, Debug)]
@@ -197,28 +197,28 @@ fn index(position: u64) -> usize {
 }
 
 impl StorageBackend for TestDisk {
-    fn len(&self) -> io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         let mut state = self.state();
         state.read()?;
         Ok(state.pages.len() as u64)
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         let mut state = self.state();
         state.read()?;
-        Ok(state.pages.read(index(offset), out).ok_or(ErrorKind::UnexpectedEof)?)
+        Ok(state.pages.read(index(offset), out).ok_or(io::Error::from(ErrorKind::UnexpectedEof))?)
     }
 
-    fn set_len(&self, len: u64) -> io::Result<()> {
-        self.state().take(Event::SetLen(index(len)))
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
+        Ok(self.state().take(Event::SetLen(index(len)))?)
     }
 
-    fn sync_data(&self) -> io::Result<()> {
-        self.state().take(Event::Sync)
+    fn sync_data(&self) -> Result<(), BackendError> {
+        Ok(self.state().take(Event::Sync)?)
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.state().take(Event::Write(index(offset), data.to_vec()))
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
+        Ok(self.state().take(Event::Write(index(offset), data.to_vec()))?)
     }
 }
 

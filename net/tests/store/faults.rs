@@ -24,7 +24,7 @@ impl Run {
         let disk = TestDisk::new(image.to_vec());
         // Without a cache every page is read from the disk each time, and written as soon as it is full.
         let options = OpenOptions { cache_bytes: 0, ..OpenOptions::default() };
-        let (store, writer) = RedbStore::open_with_backend(disk.clone(), &options).unwrap();
+        let (store, writer) = RedbStore::open_on(disk.clone(), &options).unwrap();
         disk.fail(fault);
         let (durable, shown) = Default::default();
         Self { disk, store, writer, durable, shown, refused: Vec::new() }
@@ -250,6 +250,6 @@ fn a_file_is_marked_as_open_by_a_commit_by_suspected_damage_and_if_it_is_not_ver
     written.commit(&script[0]);
     suspect.store.leave_open();
     let (large, options) = (TestDisk::new(image), OpenOptions { verify_bytes: 0, ..OpenOptions::default() });
-    let _open = RedbStore::open_with_backend(large.clone(), &options).unwrap();
+    let _open = RedbStore::open_on(large.clone(), &options).unwrap();
     assert_eq!([&written.disk, &suspect.disk, &large].map(is_marked), [true; 3]);
 }

@@ -231,3 +231,29 @@ fn a_lock_error_names_the_owning_process() {
     DirLock::take(directory.path()).unwrap();
     assert!(matches!(DirLock::take(&directory.path().join("no")), Err(LockError::Io { .. })));
 }
+
+/// Release 0.1.0 takes backends of redb 4, and its programs lock files with that version.
+#[test]
+#[expect(deprecated)]
+fn a_backend_of_redb_4_opens_writes_and_locks_a_store() {
+    let (_directory, path) = store(3);
+    let open_old = || {
+        let file = fs::File::options().read(true).write(true).open(&path).unwrap();
+        RedbStore::open_with_backend(
+            redb4::backends::FileBackend::new(file).unwrap(),
+            &OpenOptions::default(),
+        )
+    };
+    let new = open(&path).unwrap();
+    let before = contents(&new);
+    assert!(matches!(open_old(), Err(OpenError::InUse { .. })));
+    new.close().unwrap();
+
+    let (old, writer) = open_old().unwrap();
+    assert_eq!(contents(&old), before);
+    assert!(matches!(open(&path), Err(OpenError::InUse { .. })));
+    writer.set_host(b"name", Some(b"board")).unwrap();
+    old.close().unwrap();
+    let (_store, writer) = RedbStore::open(&path, &OpenOptions::default()).unwrap();
+    assert_eq!(writer.host(b"name").unwrap(), Some(b"board".to_vec()));
+}

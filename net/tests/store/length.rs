@@ -42,7 +42,11 @@ fn full_file() -> Vec<u8> {
     writer.commit(&Commit::new(0, rows.collect())).unwrap();
     store.close().unwrap();
     let disk = TestDisk::new(disk.bytes());
-    redb::Builder::new().create_with_backend(disk.clone()).unwrap().compact().unwrap();
+    redb::Builder::new()
+        .create_with_backend(disk.clone())
+        .unwrap()
+        .compact(redb::CompactionMode::Balanced)
+        .unwrap();
     disk.bytes()
 }
 
@@ -79,7 +83,7 @@ impl Growing {
     fn new(first_rows: usize) -> Self {
         let (disk, options) =
             (TestDisk::new(Vec::new()), OpenOptions { cache_bytes: 0, ..Default::default() });
-        let (store, writer) = RedbStore::open_with_backend(disk.clone(), &options).unwrap();
+        let (store, writer) = RedbStore::open_on(disk.clone(), &options).unwrap();
         let mut new = Self { disk, store, writer, model: MemoryStore::new(), parts: 0 };
         (0..8).for_each(|version| new.write(0, first_rows, version).unwrap());
         new

@@ -116,7 +116,7 @@ fn bytes_an_entry(numbers: impl Iterator<Item = u64>) -> usize {
     }
     store.close().unwrap();
     let mut database = redb::Builder::new().create_with_backend(disk.clone()).unwrap();
-    database.compact().unwrap();
+    database.compact(redb::CompactionMode::Balanced).unwrap();
     drop(database);
     disk.bytes().len() / numbers.len()
 }

@@ -62,7 +62,7 @@ impl Host {
     fn new() -> Self {
         let (disk, options) =
             (TestDisk::new(Vec::new()), OpenOptions { cache_bytes: 0, ..Default::default() });
-        let (store, writer) = RedbStore::open_with_backend(disk.clone(), &options).unwrap();
+        let (store, writer) = RedbStore::open_on(disk.clone(), &options).unwrap();
         let mut host = Self { disk, writer, shown: Reader(store, 0), durable: 0 };
         host.commit().unwrap();
         host.show();

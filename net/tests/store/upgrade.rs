@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use redb::{ReadableDatabase, TableDefinition};
+use redb::{ReadableDatabase, ReadableTable as _, TableDefinition};
 use rejoin_core::codec;
 use rejoin_core::store::{Commit, MemoryStore, Store, Table};
 use rejoin_net::store::{FILE_FORMAT, OpenError, OpenOptions, RedbStore, Remains, lineage};
@@ -116,7 +116,7 @@ fn a_power_cut_at_any_step_of_the_conversion_loses_nothing() {
 fn opens_with(fault: Fault) -> bool {
     let disk = TestDisk::new(RELEASED.0.clone());
     disk.fail(fault);
-    let opened = RedbStore::open_with_backend(disk.clone(), &OpenOptions::default());
+    let opened = RedbStore::open_on(disk.clone(), &OpenOptions::default());
     disk.fail(Fault::None);
     let is_open = opened.is_ok();
     match opened {
@@ -173,6 +173,6 @@ fn a_damaged_file_is_not_converted_however_large_it_is() {
     bytes[at] ^= 1;
     let disk = TestDisk::new(bytes.clone());
     let options = OpenOptions { verify_bytes: 0, ..OpenOptions::default() };
-    assert!(matches!(RedbStore::open_with_backend(disk.clone(), &options), Err(OpenError::Damaged { .. })));
+    assert!(matches!(RedbStore::open_on(disk.clone(), &options), Err(OpenError::Damaged { .. })));
     assert!(disk.bytes() == bytes);
 }

@@ -6,8 +6,8 @@ use std::collections::VecDeque;
 use std::ops::ControlFlow;
 use std::sync::OnceLock;
 
-use redb::StorageBackend;
 use redb::backends::InMemoryBackend;
+use redb::{BackendError, StorageBackend};
 use rejoin::core::engine::{Config, Engine, Input, Now, Output, Role, SessionId};
 use rejoin::core::feed::Retention;
 use rejoin::core::store::{Commit, MemoryStore, Store, Table};
@@ -155,7 +155,7 @@ fn file_image() -> &'static [u8] {
     BYTES.get_or_init(|| {
         let backend = Shared::default();
         let (store, writer) =
-            RedbStore::open_with_backend(backend.clone(), &OpenOptions::default()).expect("an empty disk");
+            RedbStore::open_on(backend.clone(), &OpenOptions::default()).expect("an empty disk");
         let changes = listed(image()).into_iter().map(|(table, key, value)| (table, key, Some(value)));
         writer.commit(&Commit::new(0, changes.collect())).expect("room");
         store.close().expect("it closes");
@@ -184,7 +184,7 @@ fn file(draw: &mut Draw<'_>, options: &OpenOptions) {
             }
         }
     }
-    let Ok((store, writer)) = RedbStore::open_with_backend(Shared::new(&bytes), options) else { return };
+    let Ok((store, writer)) = RedbStore::open_on(Shared::new(&bytes), options) else { return };
     let Ok(mut engine) = Engine::open(config(1 << 20), Box::new(DEVICE), store, [9; 32]) else { return };
     let sound = engine.check().is_ok();
     assert!(shown(&engine).is_ok() || !sound, "it cannot be read, and checks");
@@ -221,28 +221,28 @@ impl Shared {
 }
 
 impl StorageBackend for Shared {
-    fn len(&self) -> std::io::Result<u64> {
+    fn len(&self) -> Result<u64, BackendError> {
         self.0.len()
     }
 
-    fn read(&self, offset: u64, out: &mut [u8]) -> std::io::Result<()> {
+    fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         // The in-memory backend panics on a read beyond the end, but a real disk returns an error.
         let end = offset.checked_add(out.len() as u64);
         if end.is_none_or(|end| self.0.len().is_ok_and(|len| end > len)) {
-            return Err(std::io::ErrorKind::UnexpectedEof.into());
+            return Err(BackendError::Io(std::io::ErrorKind::UnexpectedEof.into()));
         }
         self.0.read(offset, out)
     }
 
-    fn set_len(&self, len: u64) -> std::io::Result<()> {
+    fn set_len(&self, len: u64) -> Result<(), BackendError> {
         self.0.set_len(len)
     }
 
-    fn sync_data(&self) -> std::io::Result<()> {
+    fn sync_data(&self) -> Result<(), BackendError> {
         self.0.sync_data()
     }
 
-    fn write(&self, offset: u64, data: &[u8]) -> std::io::Result<()> {
+    fn write(&self, offset: u64, data: &[u8]) -> Result<(), BackendError> {
         self.0.write(offset, data)
     }
 }

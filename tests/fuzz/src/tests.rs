@@ -101,7 +101,7 @@ fn past_findings_stay_fixed() {
     ]);
 }
 
-/// The wrappers need a nightly compiler, so this test only checks their text.
+/// The wrappers need cargo-fuzz, so this test only checks their text.
 #[test]
 fn every_target_has_its_wrapper() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../fuzz");

@@ -295,7 +295,7 @@ impl<'a> Reading<'a> {
     }
 
     fn push(&mut self, place: Place, row: &Row) -> Result<(), Mistake> {
-        let encoded = postcard::to_extend(row, Vec::with_capacity(SMALL_BYTES));
+        let encoded = postcard::serialize_with_flavor(row, Vec::with_capacity(SMALL_BYTES));
         let key = self.checked_key(row).map_err(|error| place.mistake(error))?;
         if !encoded.as_ref().is_ok_and(|bytes| is_surely_within_limits(row, bytes)) {
             self.check_value(row).map_err(|error| place.mistake(error))?;

@@ -69,7 +69,8 @@ pub use version::{Edit, Splice, Version, at, history, splices, version};
 
 view!(
     /// An Automerge document. See the [module page](self).
-    DocumentView, DOCUMENT
+    DocumentView,
+    DOCUMENT
 );
 
 /// A standalone [`DocumentView`]. It loads the document for each call.

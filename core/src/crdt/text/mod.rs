@@ -75,7 +75,9 @@ pub(crate) use undo::take_back;
 
 view!(
     /// A text. See the [module page](self).
-    TextView, TEXT, kept
+    TextView,
+    TEXT,
+    kept
 );
 
 /// A standalone [`TextView`]. It loads the text for each call.
