@@ -233,6 +233,8 @@ pub(crate) fn create(path: &Path, secret: impl FnOnce([u8; 16]) -> Vec<u8>) -> i
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
 
     #[test]
@@ -266,8 +268,8 @@ mod tests {
         let plain = Keys::open(&path, None).expect("made");
         plain.keep(&path, Some(&right)).expect("written");
         assert!(!fs::read(&path).expect("there").windows(8).any(|part| part == &plain.seed[..8]));
-        assert!(matches!(Keys::open(&path, None), Err(KeyError::Guarded { .. })));
-        assert!(matches!(Keys::open(&path, Some(&wrong)), Err(KeyError::Passphrase { .. })));
+        assert_matches!(Keys::open(&path, None), Err(KeyError::Guarded { .. }));
+        assert_matches!(Keys::open(&path, Some(&wrong)), Err(KeyError::Passphrase { .. }));
         let again = Keys::open(&path, Some(&right)).expect("the right one");
         assert_eq!((again.seed, again.peer()), (plain.seed, plain.peer()), "the peer id stays the same");
         again.keep(&path, None).expect("written");
@@ -278,7 +280,7 @@ mod tests {
         assert_ne!(Keys::open(&copy, None).expect("read").peer(), plain.peer(), "a copy is another peer");
         let new = folder.path().join("new.key");
         let begun = Keys::open(&new, Some(&right)).expect("made");
-        assert!(matches!(Keys::open(&new, None), Err(KeyError::Guarded { .. })), "from the first moment on");
+        assert_matches!(Keys::open(&new, None), Err(KeyError::Guarded { .. }), "from the first moment on");
         assert_eq!(Keys::open(&new, Some(&right)).expect("the right one").seed, begun.seed);
     }
 
@@ -287,7 +289,7 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("device.key");
         fs::write(&path, b"short").expect("written");
-        assert!(matches!(Keys::open(&path, None), Err(KeyError::Malformed { found: 5, .. })));
+        assert_matches!(Keys::open(&path, None), Err(KeyError::Malformed { found: 5, .. }));
         assert_eq!(fs::read(&path).expect("kept"), b"short");
     }
 }

@@ -1,5 +1,6 @@
 //! Browser tabs beside the node that stores a space. They write under leased ids and never count as a confirming device.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -141,11 +142,11 @@ async fn a_tab_does_not_count_as_a_confirming_device() {
     counter.add(1).await.expect("kept");
     equal(&tab.space, &house.space).await;
     let none = counter.add(1).confirmed(1, Duration::from_millis(50)).await;
-    assert!(matches!(none, Err(Error::NotConfirmed { got: 0, .. })), "{none:?}");
+    assert_matches!(none, Err(Error::NotConfirmed { got: 0, .. }));
     let token = tab.space.counter("n").add(1).held(1).await.expect("held").expect("it has a name");
     equal(&second.space, &house.space).await;
     let none = house.space.confirmed(&token, 1, Duration::from_millis(50)).await;
-    assert!(matches!(none, Err(Error::NotConfirmed { got: 0, .. })), "{none:?}");
+    assert_matches!(none, Err(Error::NotConfirmed { got: 0, .. }));
     // Another device does count.
     let keys = Keys::of([7; 32], [7; 16]);
     let (network, bridge) = network(&keys, &house.post);

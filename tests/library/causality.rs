@@ -1,5 +1,6 @@
 //! Causal tokens, idempotency keys, and waiting for transactions.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::{Causality, Error, Grant, Node, Token};
@@ -47,7 +48,7 @@ async fn a_trim_that_spans_transactions_is_confirmed_as_a_whole() {
     // With no peer to confirm the trim, the entries are still removed locally.
     bo.close().await.expect("closed");
     let late = history.trim(&rejoin::core::crdt::Place::END).confirmed(2, Duration::from_millis(200)).await;
-    assert!(matches!(late, Err(Error::NotConfirmed { wanted: 2, .. })), "{late:?}");
+    assert_matches!(late, Err(Error::NotConfirmed { wanted: 2, .. }));
     assert!(history.is_empty().expect("read"));
     ada.close().await.expect("closed");
 }

@@ -1,5 +1,6 @@
 //! Closed spaces: a non-member receives nothing, and a removed member receives nothing new.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::core::members::Refused;
@@ -36,7 +37,7 @@ async fn only_members_can_access_a_closed_space() {
         (device(&folder, "ada").await, device(&folder, "bo").await, device(&folder, "cy").await);
     let board = ada.create_closed("board").await.expect("begun");
     board.set::<String>("tags").insert("red".into()).await.expect("the owner writes");
-    assert!(matches!(board.ticket(Grant::Write).await, Err(Error::Closed(_))));
+    assert_matches!(board.ticket(Grant::Write).await, Err(Error::Closed(_)));
 
     let ticket = board.invite(Role::Write, HOUR).await.expect("the owner invites");
     let here = join(&bo, &ticket).await;
@@ -47,17 +48,17 @@ async fn only_members_can_access_a_closed_space() {
     // An invitation works only once.
     let late = cy.join(&ticket).await.expect("a ticket");
     let turned_away = late.let_in(Duration::from_secs(3)).await;
-    assert!(matches!(turned_away, Err(Error::NotLetIn { why: Some(Refusal::Used), .. })), "{turned_away:?}");
+    assert_matches!(turned_away, Err(Error::NotLetIn { why: Some(Refusal::Used), .. }));
     assert_eq!(late.role(), None);
     assert!(late.objects().expect("read").is_empty(), "nothing came");
-    assert!(matches!(late.counter("likes").add(1).await, Err(Error::NotAllowed)));
+    assert_matches!(late.counter("likes").add(1).await, Err(Error::NotAllowed));
 
     let ticket = board.invite(Role::Read, HOUR).await.expect("the owner invites");
     let reader = join(&cy, &ticket).await;
     equal(&board, &reader).await;
     assert_eq!(reader.set::<String>("tags").len().expect("read"), 2, "a reader reads");
-    assert!(matches!(reader.counter("likes").add(1).await, Err(Error::NotAllowed)));
-    assert!(matches!(reader.invite(Role::Read, HOUR).await, Err(Error::Members(Refused::NotAllowed))));
+    assert_matches!(reader.counter("likes").add(1).await, Err(Error::NotAllowed));
+    assert_matches!(reader.invite(Role::Read, HOUR).await, Err(Error::Members(Refused::NotAllowed)));
     let all = [("ada", Role::Admin), ("bo", Role::Write), ("cy", Role::Read)];
     until("all know of all", || {
         [&board, &here, &reader].iter().all(|space| {
@@ -164,7 +165,7 @@ async fn a_writer_renames_only_itself_and_a_name_is_one_short_line() -> rejoin::
         refused(boards[1].rename_member(&writer, name).await, "one line of 1 to 64 bytes");
     }
     let outcome = boards[1].rename_member(&owner, "Eve").await;
-    assert!(matches!(outcome, Err(Error::Members(Refused::NotAllowed))), "{outcome:?}");
+    assert_matches!(outcome, Err(Error::Members(Refused::NotAllowed)));
     // A changed program can write the rows of names directly.
     let rows = boards[1].map::<String, String>("rejoin/names");
     rows.put(owner.to_string(), "Eve".into()).await?;

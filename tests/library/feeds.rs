@@ -1,5 +1,7 @@
 //! The pages and scopes of a feed, and read models that follow one.
 
+use std::assert_matches;
+
 use rejoin::core::row::Kind;
 use rejoin::{Change, Changed, Cursor, Error, Projection, Result, Scope, Space};
 
@@ -99,7 +101,7 @@ async fn each_text_of_a_commit_is_reported_and_a_scope_selects_one() -> Result<(
         assert_eq!(changes.iter().map(|change| &*change.path).collect::<String>(), paths);
     }
     for expected in ["a", "b", "c"] {
-        assert!(matches!(live.next().await, Some(Change::Row { path, .. }) if path == expected));
+        assert_matches!(live.next().await, Some(Change::Row { path, .. }) if path == expected);
     }
     Ok(())
 }

@@ -1,5 +1,7 @@
 //! Two kinds of object at one path. A local write of the wrong kind fails, and kinds created concurrently both survive.
 
+use std::assert_matches;
+
 use rejoin::core::crdt::GCounterView;
 use rejoin::core::row::Kind;
 use rejoin::{Error, Grant};
@@ -15,7 +17,7 @@ async fn a_wrong_kind_fails_locally_and_concurrent_kinds_both_survive() {
 
     board.counter("likes").add(2).await.expect("on disk");
     let slip = board.set::<String>("likes").insert("red".into()).await.expect_err("a slip");
-    assert!(matches!(&slip, Error::WrongKind { is: Kind::PN_COUNTER, asked: Kind::OR_SET, .. }), "{slip:?}");
+    assert_matches!(&slip, Error::WrongKind { is: Kind::PN_COUNTER, asked: Kind::OR_SET, .. });
     assert_eq!(
         slip.to_string(),
         "`likes` is a counter on this device, and you asked for a set: use it as a counter, or choose another path"
@@ -25,7 +27,7 @@ async fn a_wrong_kind_fails_locally_and_concurrent_kinds_both_survive() {
         batch.push(&board.list::<String>("likes"), "x".into());
         Ok(())
     });
-    assert!(matches!(batch.await, Err(Error::WrongKind { asked: Kind::LIST, .. })));
+    assert_matches!(batch.await, Err(Error::WrongKind { asked: Kind::LIST, .. }));
     assert_eq!(board.counter("likes").get().expect("read"), 2, "all of the batch or nothing");
 
     // Bo has not synced yet, so the path is free on his device.
@@ -42,7 +44,7 @@ async fn a_wrong_kind_fails_locally_and_concurrent_kinds_both_survive() {
         space.counter("likes").add(1).await.expect("never an error after a merge");
         space.set::<String>("likes").insert("blue".into()).await.expect("nor here");
         let third = space.register::<String>("likes").put("x".into()).await;
-        assert!(matches!(third, Err(Error::WrongKind { .. })), "{third:?}");
+        assert_matches!(third, Err(Error::WrongKind { .. }));
     }
     ada.close().await.expect("closed");
     bo.close().await.expect("closed");

@@ -1,5 +1,6 @@
 //! Leaving a space, joining it again, and deleting it.
 
+use std::assert_matches;
 use std::ops::ControlFlow;
 
 use rejoin::core::SpaceId;
@@ -35,7 +36,7 @@ async fn leave_keeps_local_data_and_forget_deletes_it() {
     assert!(asked.is_err(), "nor does it answer others: {asked:?}");
 
     let only_here = bo.forget(&left, false).await.expect_err("one change is nowhere else");
-    assert!(matches!(&only_here, Error::OnlyHere { changes: 1, .. }), "{only_here:?}");
+    assert_matches!(&only_here, Error::OnlyHere { changes: 1, .. });
     assert_eq!(left.counter("likes").get().expect("untouched"), 3);
     let again = bo.join(&ticket).await.expect("joined");
     bo.sync(&again, &ada.addresses()[0]).await.expect("in sync");
@@ -43,7 +44,7 @@ async fn leave_keeps_local_data_and_forget_deletes_it() {
     assert_eq!(again.counter("likes").get().expect("read"), 13);
 
     bo.forget(&again, false).await.expect("all of it is elsewhere");
-    assert!(matches!(bo.space_named("board"), Err(Error::NoSuchSpace(_))));
+    assert_matches!(bo.space_named("board"), Err(Error::NoSuchSpace(_)));
     bo.close().await.expect("closed");
     let bo = node(&away).await;
     assert!(bo.spaces().is_empty() && bo.unusable().is_empty(), "the file is gone");
@@ -142,7 +143,7 @@ async fn forget_deletes_the_copy_that_a_crashed_purge_has_left() -> rejoin::Resu
 #[tokio::test]
 async fn leaving_needs_a_disk_and_resigning_a_closed_space() -> rejoin::Result<()> {
     let (node, board) = crate::alone().await?;
-    assert!(matches!(node.leave(&board).await, Err(Error::InMemory)));
-    assert!(matches!(node.resign(&board, &dead(0)).await, Err(Error::NotClosed(_))));
+    assert_matches!(node.leave(&board).await, Err(Error::InMemory));
+    assert_matches!(node.resign(&board, &dead(0)).await, Err(Error::NotClosed(_)));
     board.counter("likes").add(1).await
 }

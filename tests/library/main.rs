@@ -61,6 +61,7 @@ mod updates;
 mod versions;
 mod watching;
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::{Error, Grant, Node, Space};
@@ -136,7 +137,7 @@ async fn two_nodes_share_a_board() {
 
     // There is only one peer, so two confirmations fail. The change is kept.
     let late = board.counter("likes").add(1).confirmed(2, Duration::from_millis(300)).await;
-    assert!(matches!(late, Err(Error::NotConfirmed { got: 0 | 1, wanted: 2, .. })), "{late:?}");
+    assert_matches!(late, Err(Error::NotConfirmed { got: 0 | 1, wanted: 2, .. }));
     assert_eq!(board.counter("likes").get().expect("read"), 6);
 
     equal(&board, &copy).await;
@@ -196,7 +197,7 @@ async fn watches_show_the_latest_and_batches_are_whole() {
         b.insert(&board.set::<String>("a//b"), "x".into());
         Ok(())
     });
-    assert!(matches!(failed.await, Err(Error::Data(_))));
+    assert_matches!(failed.await, Err(Error::Data(_)));
     assert_eq!(likes.get().expect("read"), 2);
 
     // A batch rejects a handle of another space.
@@ -205,7 +206,7 @@ async fn watches_show_the_latest_and_batches_are_whole() {
         b.add(&other.counter("likes"), 1);
         Ok(())
     });
-    assert!(matches!(failed.await, Err(Error::OtherSpace)));
+    assert_matches!(failed.await, Err(Error::OtherSpace));
 
     likes.add(1).await.expect("on disk");
     assert_eq!(before.counter(&likes).expect("read"), 2, "a snapshot stays");
@@ -225,7 +226,7 @@ async fn errors_explain_the_mistake() {
     assert_eq!(words(again), "there is a space `board` here already; choose another name");
     let unknown = node.space_named("bored").expect_err("unknown");
     assert_eq!(words(unknown), "there is no space `bored` here: create it, or join it with a ticket");
-    assert!(matches!(node.create("a b").await, Err(Error::Name(_))));
+    assert_matches!(node.create("a b").await, Err(Error::Name(_)));
     let second = Node::builder(home.path().join("node")).offline(true).open().await;
     let locked = words(second.err().expect("locked"));
     assert!(locked.contains(&std::process::id().to_string()), "{locked}");

@@ -1,5 +1,6 @@
 //! A name belongs to one space: beside ids, under concurrent calls, after a rename, and when a store is destroyed.
 
+use std::assert_matches;
 use std::fs;
 use std::path::PathBuf;
 
@@ -51,8 +52,8 @@ async fn a_rename_keeps_handles_and_frees_the_old_name() -> Result<()> {
     node.rename(&board, "plans").await?;
     node.rename(&board, "plans").await?;
     assert_ne!(node.space_or_create("board").await?.id(), board.id());
-    assert!(matches!(node.rename(&board, "board").await, Err(Error::NameTaken(_))));
-    assert!(matches!(node.rename(&board, "a/b").await, Err(Error::Name(_))));
+    assert_matches!(node.rename(&board, "board").await, Err(Error::NameTaken(_)));
+    assert_matches!(node.rename(&board, "a/b").await, Err(Error::Name(_)));
     assert_eq!((board.name(), node.space_named("plans")?.id()), ("plans", board.id()));
     board.counter("n").add(1).await?;
     node.close().await?;
@@ -85,7 +86,7 @@ async fn an_unusable_space_is_not_replaced_by_an_empty_one() -> Result<()> {
     // Release 0.1.0 wrote no labels.
     fs::remove_dir_all(home.path().join("node/labels")).expect("removed");
     let outcome = offline(&home).await?.space_or_create("board").await;
-    assert!(matches!(outcome, Err(Error::Unusable { name: None, .. })), "{outcome:?}");
+    assert_matches!(outcome, Err(Error::Unusable { name: None, .. }));
     Ok(())
 }
 
@@ -110,10 +111,7 @@ async fn a_store_replaced_under_a_running_node_keeps_its_name_and_peers() -> Res
         assert_eq!((ours.id(), &ours.known_peers()?[..]), (board.id(), ticket.addresses()));
         equal(&ours, &board).await;
     }
-    assert!(
-        matches!(ada.space_named("left"), Err(Error::Unusable { .. })),
-        "a left space must not sync again"
-    );
+    assert_matches!(ada.space_named("left"), Err(Error::Unusable { .. }), "a left space must not sync again");
     Ok(())
 }
 

@@ -1,5 +1,7 @@
 //! Calls that close, replace or add the file of a space, two at a time.
 
+use std::assert_matches;
+
 use rejoin::{Error, Node, Restore, Result, Space, Ticket};
 
 use crate::folder;
@@ -44,7 +46,7 @@ async fn both_calls_succeed_and_the_space_stays_usable() -> Result<()> {
     for (first, second) in REOPENING.into_iter().flat_map(|first| REOPENING.map(|second| (first, second))) {
         let board = node.leave(&node.space_named("board")?).await?;
         let outcomes = tokio::join!(first.run(&node, &board), second.run(&node, &board));
-        assert!(matches!(outcomes, (Ok(()), Ok(()))), "{first:?} and {second:?}: {outcomes:?}");
+        assert_matches!(outcomes, (Ok(()), Ok(())), "{first:?} and {second:?}: {outcomes:?}");
         node.space_named("board")?.counter("likes").add(1).await?;
         likes += 1;
     }
@@ -109,7 +111,7 @@ async fn the_handle_of_another_node_is_never_closed() -> Result<()> {
     let (ada, bo) = (offline(&home).await?, offline(&away).await?);
     let board = ada.create("board").await?;
     for call in [Call::Leave, Call::Purge, Call::KeepCopy, Call::Forget] {
-        assert!(matches!(call.run(&bo, &board).await, Err(Error::NoSuchSpace(_))), "{call:?}");
+        assert_matches!(call.run(&bo, &board).await, Err(Error::NoSuchSpace(_)), "{call:?}");
     }
     assert!(!board.is_left()? && bo.space_ids().is_empty());
     Ok(())
@@ -133,7 +135,7 @@ async fn a_restore_changes_nothing_if_a_name_or_a_space_appears_while_it_reads()
             runtime.block_on(added).expect("added");
         };
         let error = bo.restore(&file, Restore::default(), interfere).await.expect_err("refused");
-        assert!(matches!((joins, &error), (true, Error::SpaceHere { .. }) | (false, Error::NameTaken(_))));
+        assert_matches!((joins, &error), (true, Error::SpaceHere { .. }) | (false, Error::NameTaken(_)));
         bo.close().await?;
         assert_eq!(offline(&away).await?.space_ids().len(), 1, "{error}");
     }

@@ -1,5 +1,7 @@
 //! Pausing and resuming the network of a node.
 
+use std::assert_matches;
+
 use rejoin::{Error, Grant, Node, Space};
 
 use super::{equal, folder, node};
@@ -28,10 +30,10 @@ async fn writes_during_a_pause_sync_after_resume() {
     }
     // Bo's dial is rejected, and Ada does not dial.
     let address = ada.addresses().remove(0);
-    assert!(matches!(bo.sync(&copy, &address).await, Err(Error::Network(_))));
+    assert_matches!(bo.sync(&copy, &address).await, Err(Error::Network(_)));
     let address = bo.addresses().remove(0);
     let synced = ada.sync(&board, &address).await;
-    assert!(matches!(synced, Err(Error::Network(_))));
+    assert_matches!(synced, Err(Error::Network(_)));
     let error = synced.expect_err("Ada is paused").to_string();
     assert!(error.ends_with("this node is paused: resume it to reach others"), "{error}");
     assert_eq!(board.status().expect("read").unsynced, 1);
@@ -48,6 +50,6 @@ async fn writes_during_a_pause_sync_after_resume() {
 #[tokio::test]
 async fn pausing_an_offline_node_fails() {
     let node = Node::memory_builder().offline(true).open().await.expect("opens");
-    assert!(matches!(node.pause().await, Err(Error::Offline)));
+    assert_matches!(node.pause().await, Err(Error::Offline));
     assert!(!node.is_paused());
 }

@@ -1,5 +1,7 @@
 //! Presence between nodes, including nodes that are only connected through others.
 
+use std::assert_matches;
+
 use rejoin::{Error, Grant, Here, Node, Space};
 use tokio::time::timeout;
 
@@ -61,7 +63,7 @@ async fn presence_reaches_all_connected_devices_and_is_not_stored() {
     shows(last, &[]).await;
 
     let long = last.presence().set(&"x".repeat(2000));
-    assert!(matches!(long, Err(Error::PresenceTooLong { bytes: 2003, most: 1024 })), "{long:?}");
+    assert_matches!(long, Err(Error::PresenceTooLong { bytes: 2003, most: 1024 }));
     // A value of another type is left out for readers that cannot decode it.
     middle.presence::<u32>().set(&7).expect("said");
     let mut numbers = last.presence::<u32>().watch();

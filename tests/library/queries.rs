@@ -1,5 +1,6 @@
 //! Indexed queries: remote writes, restarts, paging and live results.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::core::crdt::LwwMapView;
@@ -91,7 +92,7 @@ async fn an_index_includes_remote_writes_and_survives_a_restart() {
     assert_eq!(keys(index.query().equal("ada").limit(1)), ["t24"]);
     let other = index.clone();
     index.drop().await.expect("dropped");
-    assert!(matches!(other.query().keys(), Err(Error::NoIndex)));
+    assert_matches!(other.query().keys(), Err(Error::NoIndex));
     board.verify().await.expect("sound");
     ada.close().await.expect("closed");
     bo.close().await.expect("closed");

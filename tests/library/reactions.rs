@@ -1,5 +1,6 @@
 //! The rows that reactions store for their own bookkeeping.
 
+use std::assert_matches;
 use std::time::SystemTime;
 
 use rejoin::core::row::Kind;
@@ -59,7 +60,7 @@ async fn a_failed_reaction_ends_with_its_error_and_the_next_run_repeats_it() -> 
     let ordered = |change: &Changed| change.read_key().expect("text");
     let orders = Scope::Object(Kind::LWW_MAP, "orders".into());
     let failed = shop.react("count", orders, ordered, |_, _| Err(Error::Offline));
-    assert!(matches!(tokio::time::timeout(PATIENCE, failed).await, Ok(Err(Error::Offline))));
+    assert_matches!(tokio::time::timeout(PATIENCE, failed).await, Ok(Err(Error::Offline)));
     let again = count(&shop);
     order(&shop, "o2", 2).await;
     node.close().await?;

@@ -1,5 +1,6 @@
 //! Receipts: which devices can confirm a write, majorities, and reads that query peers first.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::core::clock::Frontier;
@@ -22,7 +23,7 @@ async fn a_node_in_memory_confirms_nothing() {
 
     let none =
         board.counter("likes").add(1).confirmed(1, SOON).await.expect_err("it has it, and keeps nothing");
-    assert!(matches!(none, Error::NotConfirmed { got: 0, wanted: 1, .. }), "{none}");
+    assert_matches!(none, Error::NotConfirmed { got: 0, wanted: 1, .. }, "{none}");
     assert_eq!(board.status().expect("read").unsynced, 2, "both are only on this disk");
     copy.counter("likes").add(1).confirmed(1, PATIENCE).await.expect("ada keeps it");
     for node in [ada, bo] {
@@ -48,7 +49,7 @@ async fn a_retry_is_not_confirmed_before_its_first_attempt() -> rejoin::Result<(
             let commit = write(&board);
             assert_eq!((commit.is_change(), commit.token().is_some()), (is_first, is_first));
             let outcome = commit.confirmed(1, SOON).await;
-            assert!(matches!(outcome, Err(Error::NotConfirmed { got: 0, .. })), "{outcome:?}");
+            assert_matches!(outcome, Err(Error::NotConfirmed { got: 0, .. }));
         }
         net.heal(0, 1);
         write(&board).confirmed(1, PATIENCE).await?;
@@ -169,7 +170,7 @@ async fn the_time_limit_covers_all_changes_of_a_token() {
     };
     let wait = boards[0].confirmed_by(&token, Quorum::Peer(net.nodes()[0].id()), 3 * SOON);
     let (late, ()) = tokio::join!(biased; wait, heal);
-    assert!(matches!(late, Err(Error::NotConfirmed { after, .. }) if after == 3 * SOON), "{late:?}");
+    assert_matches!(late, Err(Error::NotConfirmed { after, .. }) if after == 3 * SOON);
     net.close().await.expect("closed");
 }
 

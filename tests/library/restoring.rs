@@ -1,5 +1,6 @@
 //! What a restore takes from a backup, and when a backup is not replaced.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::net::backup::Progress;
@@ -40,7 +41,7 @@ async fn rows_come_only_from_the_same_space_and_the_named_path() -> Result<()> {
     assert_eq!(counts(&report), [("notes", [0, 0, 1, 0]), ("tags", [0, 0, 1, 0]), ("tasks", [0, 0, 2, 1])]);
 
     let outcome = node.create("later").await?.restore_rows(&backup, None, Run::Write).await;
-    assert!(matches!(outcome, Err(Error::NotInBackup { .. })), "{outcome:?}");
+    assert_matches!(outcome, Err(Error::NotInBackup { .. }));
     Ok(())
 }
 
@@ -79,10 +80,10 @@ async fn a_large_space_is_restored_by_a_part_of_its_id_and_only_once() -> Result
     let restore = async |only: &str| {
         node.restore(&backup, Restore { only: Some(only.into()), name: None }, |_| {}).await
     };
-    assert!(matches!(restore(&id[..7]).await, Err(Error::NotInBackup { .. })));
+    assert_matches!(restore(&id[..7]).await, Err(Error::NotInBackup { .. }));
     let restored = restore(&id[..8]).await?.remove(0).0;
     assert_eq!((restored.root()?, node.space_ids().len()), (board.root()?, 1));
-    assert!(matches!(restore("board").await, Err(Error::SpaceHere { .. })));
+    assert_matches!(restore("board").await, Err(Error::SpaceHere { .. }));
     restored.verify().await?;
     node.close().await
 }
@@ -129,7 +130,7 @@ async fn idempotency_keys_neither_hide_a_loss_nor_count_as_one() -> Result<()> {
         if is_cleared {
             tags.clear().await?;
             let outcome = board.backup(&backup).await;
-            assert!(matches!(outcome, Err(Error::BackupShrinks { before: 21, now: 1, .. })), "{outcome:?}");
+            assert_matches!(outcome, Err(Error::BackupShrinks { before: 21, now: 1, .. }));
         } else {
             assert_eq!(board.forget_once(std::time::SystemTime::now() + Duration::from_secs(60)).await?, 120);
             assert_eq!(board.backup(&backup).await?.contents.rows, 21);
@@ -156,7 +157,7 @@ async fn a_backup_is_kept_if_a_space_is_cleared_while_an_earlier_one_is_written(
         }
     };
     let outcome = node.backup_all(&backup, false, clear_the_other).await;
-    assert!(matches!(outcome, Err(Error::BackupShrinks { before: 1, now: 0, .. })), "{outcome:?}");
+    assert_matches!(outcome, Err(Error::BackupShrinks { before: 1, now: 0, .. }));
     assert_eq!(std::fs::read(&backup).expect("a file"), before);
     assert_eq!(std::fs::read_dir(home.path()).expect("a folder").count(), 1, "no draft is left");
     Ok(())

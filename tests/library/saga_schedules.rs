@@ -1,5 +1,6 @@
 //! Sagas end completely or not at all, whatever partitions, crashes and lost replies happen on the way.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -135,7 +136,7 @@ async fn every_saga_ends_with_all_its_bookings_or_none() -> Result<()> {
         for (trip, state) in finish(&net, &offices).await? {
             let bookings = &service.lock().expect("sound").bookings;
             let made = STEPS.map(|step| bookings.get(&format!("{trip}/{step}")) == Some(&Booking::Made));
-            assert!(matches!(state, SagaState::Done | SagaState::Undone(_)), "{trip}: {state:?}");
+            assert_matches!(state, SagaState::Done | SagaState::Undone(_), "{trip}: {state:?}");
             assert_eq!(made, [state == SagaState::Done; 3], "{trip}: {state:?}");
             outcomes[usize::from(made[0])] += 1;
         }

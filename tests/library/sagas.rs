@@ -1,5 +1,6 @@
 //! Sagas under partitions, with failed compensations or unreadable rows, and together with undo.
 
+use std::assert_matches;
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -161,7 +162,7 @@ async fn two_steps_with_one_name_are_refused() -> rejoin::Result<()> {
     let twice =
         runner(&office, &Seats::default(), None).step("seat", |_| async { Ok(()) }, |_| async { Ok(()) });
     let refused = timeout(PATIENCE, twice.run(1)).await.expect("at once");
-    assert!(matches!(&refused, Err(Error::StepTwice(name)) if name == "seat"), "{refused:?}");
+    assert_matches!(&refused, Err(Error::StepTwice(name)) if name == "seat");
     Ok(())
 }
 
@@ -248,11 +249,9 @@ async fn a_step_that_crashes_its_app_is_compensated_and_a_crashing_compensation_
         for (step, call) in [("seat", "step"), ("seat", "compensation"), (last, "stuck")] {
             assert_eq!(crash_within(&office, step).await, call);
         }
-        assert!(
-            matches!(state(&office), SagaState::Stuck(found) if found.contains(why)),
+        assert_matches!(state(&office), SagaState::Stuck(found) if found.contains(why),
             "{:?}",
-            state(&office)
-        );
+            state(&office));
     }
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Peer health as other peers report it, service discovery, and single-flight fetches.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -107,7 +108,7 @@ async fn concurrent_requests_for_a_key_fetch_it_once() {
         })
     };
     let failing = ask("a", false).await.expect("no panic");
-    assert!(matches!(failing, Err(Error::Offline)));
+    assert_matches!(failing, Err(Error::Offline));
     assert_eq!(cache.get("a").expect("read"), None, "nothing is kept of a failure");
     let all: Vec<_> = (0..50).map(|_| ask("a", true)).collect();
     for asked in all {

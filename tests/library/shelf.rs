@@ -1,5 +1,6 @@
 //! Nodes whose host stores their spaces record by record, as a page does in the browser's database.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
@@ -142,10 +143,7 @@ async fn a_full_host_reports_every_lost_write() {
     counter.add(1).await.expect("kept");
     host.fail(Some(StoreError::Full("the quota of this page".into())));
     let lost = counter.add(10).await;
-    assert!(
-        matches!(&lost, Err(Error::Lost(lost)) if lost.0 == StoreError::Full("the quota of this page".into())),
-        "{lost:?}"
-    );
+    assert_matches!(&lost, Err(Error::Lost(lost)) if lost.0 == StoreError::Full("the quota of this page".into()));
     assert_eq!(counter.get().expect("reads go on"), 1);
     host.fail(None);
     counter.add(100).await.expect("there is room again");
@@ -159,7 +157,7 @@ async fn a_full_host_reports_every_lost_write() {
         sleep(Duration::from_millis(10)).await;
     }
     host.fail(None);
-    assert!(matches!(space.saved().await, Err(Error::Lost(_))));
+    assert_matches!(space.saved().await, Err(Error::Lost(_)));
     space.saved().await.expect("the loss was reported");
     drop((node, space, counter));
     assert_eq!(host.open().await.space_named("board").expect("kept").counter("n").get().expect("read"), 101);
@@ -168,7 +166,7 @@ async fn a_full_host_reports_every_lost_write() {
     host.held().spaces.get_mut(&id).expect("kept").records[0][20] ^= 1;
     let node = host.open().await;
     let unusable = node.unusable();
-    assert!(matches!(&*unusable[0].1, Error::Store(StoreError::Damaged(_))), "{unusable:?}");
+    assert_matches!(&*unusable[0].1, Error::Store(StoreError::Damaged(_)), "{unusable:?}");
 }
 
 /// Regression: `close` succeeded although the last change was lost. A loss counted as reported while the app still held its
@@ -193,7 +191,7 @@ async fn a_detached_change_is_not_lost_silently() {
         commit
     };
     let held = lost().await;
-    assert!(matches!(space.saved().await, Err(Error::Lost(_))), "the loss was not reported yet");
+    assert_matches!(space.saved().await, Err(Error::Lost(_)), "the loss was not reported yet");
     space.saved().await.expect("the loss was reported");
     drop(held);
     lost().await.await.expect_err("it is lost");
@@ -201,12 +199,12 @@ async fn a_detached_change_is_not_lost_silently() {
 
     lost().await.detach().expect("it was made");
     let vouched = tokio::time::timeout(PATIENCE, space.held(1)).await.expect("an answer");
-    assert!(matches!(vouched, Err(Error::Lost(_))), "{vouched:?}");
+    assert_matches!(vouched, Err(Error::Lost(_)));
 
     host.fail(full());
     counter.add(10).detach().expect("it shows");
     let closed = node.close().await;
-    assert!(matches!(closed, Err(Error::Lost(_))), "{closed:?}");
+    assert_matches!(closed, Err(Error::Lost(_)));
 }
 
 #[tokio::test]
@@ -220,7 +218,7 @@ async fn the_host_keeps_a_new_name_even_for_a_damaged_space() -> rejoin::Result<
     assert_eq!(host.open().await.space_or_create("plans").await?.counter("n").get()?, 1);
     host.held().spaces.get_mut(&board.id()).expect("kept").records[0][20] ^= 1;
     let node = host.open().await;
-    assert!(matches!(node.space_or_create("plans").await, Err(Error::Unusable { .. })));
+    assert_matches!(node.space_or_create("plans").await, Err(Error::Unusable { .. }));
     node.space_or_create("board").await.map(drop)
 }
 
@@ -236,7 +234,7 @@ async fn an_unusable_space_is_joined_only_after_it_is_deleted() -> rejoin::Resul
     node.close().await?;
     host.held().spaces.get_mut(&id).expect("kept").records[0][20] ^= 1;
     let node = host.open().await;
-    assert!(matches!(node.join(&ticket).await, Err(Error::Unusable { .. })));
+    assert_matches!(node.join(&ticket).await, Err(Error::Unusable { .. }));
     assert!(node.forget_unusable(&id)? && node.unusable().is_empty());
     node.join(&ticket).await?.counter("n").add(2).await?;
     node.close().await?;

@@ -1,5 +1,7 @@
 //! Undo and redo on disk, across restarts, and with writes of other devices.
 
+use std::assert_matches;
+
 use rejoin::{Error, Grant};
 
 use super::{PATIENCE, equal, folder, node};
@@ -9,7 +11,7 @@ async fn undo_and_redo_survive_a_restart() {
     let home = folder();
     let ada = node(&home).await;
     let board = ada.create("board").await.expect("created");
-    assert!(matches!(board.undo().await, Err(Error::UndoOff)));
+    assert_matches!(board.undo().await, Err(Error::UndoOff));
     board.keep_undo(100).await.expect("on");
     let (title, likes) = (board.register::<String>("title"), board.counter("likes"));
     title.put("Board".into()).await.expect("on disk");
@@ -40,7 +42,7 @@ async fn undo_and_redo_survive_a_restart() {
     ada.close().await.expect("closed");
     let ada = node(&home).await;
     let board = ada.space_named("board").expect("there");
-    assert!(matches!(board.undo().await, Err(Error::UndoOff)), "also after a restart");
+    assert_matches!(board.undo().await, Err(Error::UndoOff), "also after a restart");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,5 +1,7 @@
 //! Read-modify-write in one batch.
 
+use std::assert_matches;
+
 use rejoin::{Error, Node};
 
 /// Regression: there was no typed read in a batch, so a write between a read and its update was lost.
@@ -28,6 +30,6 @@ async fn what_is_read_and_written_in_one_batch_loses_nothing() {
 
     let other = node.create("other").await.expect("created");
     let failed = other.batch(|batch| batch.get(&stock, "tea"));
-    assert!(matches!(failed.await, Err(Error::OtherSpace)));
+    assert_matches!(failed.await, Err(Error::OtherSpace));
     node.close().await.expect("closed");
 }

@@ -1,5 +1,6 @@
 //! Watching maps and sets row by row.
 
+use std::assert_matches;
 use std::cell::Cell;
 use std::ops::Range;
 use std::time::Duration;
@@ -66,7 +67,7 @@ async fn a_slow_reader_misses_no_key_and_sees_whole_batches() -> Result<()> {
     let late = changes.catch_up()?;
     assert_eq!((late.len(), &late[..2]), (101, &[Removed(0), Put(3, 169)][..]));
     board.map("m").put(1, "one".to_owned()).await?;
-    assert!(matches!(changes.catch_up()?[..], [Removed(1), Unreadable(_)]));
+    assert_matches!(changes.catch_up()?[..], [Removed(1), Unreadable(_)]);
     assert_eq!(watch.get()?, map.entries()?);
     Ok(())
 }
@@ -105,7 +106,7 @@ async fn reports_show_an_enable_that_beats_a_later_disable() -> Result<()> {
         [on.clone(), on.clone()]
     );
     let change = changes.next().await;
-    assert!(matches!(&change, Some(Change::Row { value: Some(value), .. }) if *value == on), "{change:?}");
+    assert_matches!(&change, Some(Change::Row { value: Some(value), .. }) if *value == on);
     assert_eq!(boards[0].explain("open", None, 1)?[0].rows[0].live[0].value, on);
     net.close().await
 }

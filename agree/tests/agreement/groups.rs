@@ -1,5 +1,6 @@
 //! Groups whose hubs are nodes of this process, on loopback.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::claims::{ClaimError, Claims, Group};
@@ -78,7 +79,7 @@ async fn founded(count: usize) -> (Vec<Hub>, Vec<Multiaddr>) {
 
 #[track_caller]
 fn invalid<T: std::fmt::Debug>(outcome: Result<T, ClaimError>, words: &str) {
-    assert!(matches!(&outcome, Err(ClaimError::Invalid(why)) if why.contains(words)), "{outcome:?}");
+    assert_matches!(&outcome, Err(ClaimError::Invalid(why)) if why.contains(words));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -209,16 +210,13 @@ async fn wrong_input_is_rejected_with_its_cause() {
         Agreement::start(node, file, Settings::new(hubs.to_vec())).await.unwrap_err()
     };
     let twice = start(&hub.node, hub.file(), &[list.clone(), list.clone()].concat()).await;
-    assert!(matches!(twice, AgreeError::Settings(why) if why.contains("twice")));
+    assert_matches!(twice, AgreeError::Settings(why) if why.contains("twice"));
     hub.start(&list).await;
     hub.stop().await;
     assert!(start(&other.node, hub.file(), &list).await.to_string().contains("another id"));
     let bytes = std::fs::read(hub.file()).unwrap();
     for length in [0, bytes.len() / 2] {
         std::fs::write(hub.file(), &bytes[..length]).unwrap();
-        assert!(
-            matches!(start(&hub.node, hub.file(), &list).await, AgreeError::File { .. }),
-            "{length} bytes"
-        );
+        assert_matches!(start(&hub.node, hub.file(), &list).await, AgreeError::File { .. }, "{length} bytes");
     }
 }

@@ -1,5 +1,7 @@
 //! The rules of the state machine.
 
+use std::assert_matches;
+
 use openraft::storage::RaftStateMachine as _;
 use openraft::{Entry, EntryPayload};
 use rejoin::claims::wire::{Act, Id, Reply};
@@ -46,9 +48,7 @@ fn a_key_passes_on_only_after_its_lease_and_with_a_higher_token() {
     assert_eq!(claims.apply(None, renew("ada", 2)), Reply::NotHeld);
     assert_eq!(claims.apply(None, renew("bo", 1)), Reply::NotHeld);
     claims.advance(Some(at(1, 115)));
-    assert!(
-        matches!(claims.apply(None, claim("k", "bo", None)), Reply::Held(by) if by.holder == "ada" && by.token == 1)
-    );
+    assert_matches!(claims.apply(None, claim("k", "bo", None)), Reply::Held(by) if by.holder == "ada" && by.token == 1);
     claims.advance(Some(at(1, 116)));
     assert_eq!(claims.apply(None, renew("ada", 1)), Reply::NotHeld, "a lease that has ended stays ended");
     assert_eq!(claims.apply(None, claim("k", "bo", None)), Reply::Granted(2));
@@ -115,7 +115,7 @@ fn a_device_needs_permission_and_touches_only_its_own_claims() {
     for admitted in [device, None] {
         assert_eq!(claims.apply(device, Act::Read("k".into())), Reply::NotAllowed);
         claims.apply(None, allow(admitted, true));
-        assert!(matches!(claims.apply(device, claim("k", "ada", None)), Reply::Held(_)), "another Ada");
+        assert_matches!(claims.apply(device, claim("k", "ada", None)), Reply::Held(_), "another Ada");
         assert_eq!(claims.apply(device, release(Some("ada"), Some(1))), Reply::NotHeld);
         for act in [release(None, Some(1)), allow(None, true), Act::Skip(9)] {
             assert_eq!(claims.apply(device, act), Reply::NotAllowed);

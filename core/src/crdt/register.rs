@@ -161,6 +161,8 @@ fn values<R: ReadRows>(object: &Object, rows: &R) -> Result<Vec<Value>, R::Error
 
 #[cfg(test)]
 mod tests {
+    use core::assert_matches;
+
     use super::*;
     use crate::clock::Timestamp;
     use crate::id::ReplicaId;
@@ -203,7 +205,7 @@ mod tests {
         assert_eq!(register.get_as::<u8>(), Ok(None));
         register.put_as(&(1_u8, "x")).unwrap();
         assert_eq!(register.get_as(), Ok(Some((1_u8, alloc::string::String::from("x")))));
-        assert!(matches!(register.get_as::<bool>(), Err(DataError::Value(_))));
+        assert_matches!(register.get_as::<bool>(), Err(DataError::Value(_)));
         // A concurrent entry in a future format, with the highest rank.
         let mut future = Rows::new();
         let row = rows_of::only_row(register.view().object());

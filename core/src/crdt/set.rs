@@ -138,6 +138,7 @@ impl OrSet {
 #[cfg(test)]
 mod tests {
     use alloc::vec::Vec;
+    use core::assert_matches;
 
     use super::*;
     use crate::clock::Timestamp;
@@ -191,7 +192,7 @@ mod tests {
     fn an_oversized_element_is_refused_and_absent() {
         let mut set = OrSet::new(ME);
         let long = "x".repeat(2000);
-        assert!(matches!(set.insert(long.as_str()), Err(DataError::Value(_))));
+        assert_matches!(set.insert(long.as_str()), Err(DataError::Value(_)));
         assert!(!set.contains(long.as_str()) && set.is_empty() && set.version_vector().is_empty());
         set.remove("absent").unwrap();
         assert!(set.version_vector().is_empty(), "removing an absent element writes nothing");

@@ -1,5 +1,6 @@
 //! One behaviour of real hubs in each test.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::core::SpaceId;
@@ -108,7 +109,7 @@ fn a_device_follows_its_space_when_weights_and_copies_change() {
 
     hubs[0].wait(fleet.drain(&hubs.entry(1))).expect("it drains");
     let refused = hubs[0].wait(fleet.drain(&hubs.entry(0)));
-    assert!(matches!(refused, Err(Error::Refused(_))), "the last hub stays");
+    assert_matches!(refused, Err(Error::Refused(_)), "the last hub stays");
     hubs.settle();
     devices.block_on(put(&space, "second"));
     wait_for("the write at the new holder", || hubs[0].rows(&id).contains("second"));
@@ -169,7 +170,7 @@ fn a_closed_space_moves_only_to_hubs_that_an_admin_has_admitted() {
 
     devices.block_on(owner.resume()).expect("the owner is back");
     let admit = |role| devices.block_on(rejoin_fleet::admit(&owner, &by_hand, &hubs[1].address, role));
-    assert!(matches!(admit(Role::Read), Err(Error::Invalid(_))));
+    assert_matches!(admit(Role::Read), Err(Error::Invalid(_)));
     assert_eq!(admit(Role::Write).expect("the hubs are admitted").len(), 1);
     hubs.settle();
     assert!(hubs[1].rows(&by_hand.id()).contains("first") && hubs[0].spaces().is_empty());
@@ -315,7 +316,7 @@ fn wrong_settings_and_the_ticket_of_another_space_are_refused() {
 
     let board = hubs[0].wait(hubs[0].node().create_closed("board")).expect("a space");
     let ticket = hubs[0].wait(board.invite(Role::Admin, PATIENCE)).expect("a ticket");
-    assert!(matches!(other.wait(Fleet::add(other.node(), &ticket, none())), Err(Error::Invalid(_))));
+    assert_matches!(other.wait(Fleet::add(other.node(), &ticket, none())), Err(Error::Invalid(_)));
     assert!(!other.has(&board.id()), "the invitation is not used up");
 }
 

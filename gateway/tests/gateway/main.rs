@@ -1,5 +1,6 @@
 //! The gateway in a Rust program, through its public API. cli/tests/tool/gateway tests each route.
 
+use std::assert_matches;
 use std::error::Error;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -71,13 +72,13 @@ async fn a_wrong_grant_is_refused_and_not_stored() -> Outcome {
         (Grant::new("boss", Right::Admin), "all spaces"),
         (stalled, "requests"),
     ] {
-        assert!(matches!(tokens.create(&grant).await, Err(TokenError::Invalid(why)) if why.contains(words)));
+        assert_matches!(tokens.create(&grant).await, Err(TokenError::Invalid(why)) if why.contains(words));
     }
     assert_eq!(tokens.list()?, []);
     tokens.create(&sound).await?;
-    assert!(matches!(tokens.create(&sound).await, Err(TokenError::NameTaken(_))));
+    assert_matches!(tokens.create(&sound).await, Err(TokenError::NameTaken(_)));
 
     let in_memory = Node::memory_builder().offline(true).open().await?;
-    assert!(matches!(Tokens::of(&in_memory).create(&sound).await, Err(TokenError::Io(_))));
+    assert_matches!(Tokens::of(&in_memory).create(&sound).await, Err(TokenError::Io(_)));
     Ok(node.close().await?)
 }

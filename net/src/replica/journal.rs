@@ -109,6 +109,8 @@ pub fn image(store: &MemoryStore) -> Result<Vec<Vec<u8>>, StoreError> {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use rejoin_core::store::Change;
 
     use super::*;
@@ -143,7 +145,7 @@ mod tests {
             let mut damaged = sound.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             let mut store = MemoryStore::new();
-            assert!(matches!(replay(&mut store, &damaged), Err(StoreError::Damaged(_))), "{bit}");
+            assert_matches!(replay(&mut store, &damaged), Err(StoreError::Damaged(_)), "{bit}");
             assert_eq!(format!("{store:?}"), format!("{:?}", MemoryStore::new()));
         }
         for cut in 0..sound.len() {

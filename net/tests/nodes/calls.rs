@@ -1,5 +1,6 @@
 //! Requests and answers of further protocols.
 
+use std::assert_matches;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, mpsc};
 use std::time::Duration;
@@ -43,7 +44,7 @@ async fn each_of_many_calls_gets_its_own_answer_and_names_its_caller() {
 async fn a_refused_call_says_why_and_runs_no_handler() {
     let (hub, address, device) = pair().await;
     let call = async |request: &[u8]| device.call_at(&address, ECHO, request, PATIENCE).await;
-    assert!(matches!(device.call(hub.local(), ECHO, b"", PATIENCE).await, Err(CallError::Unreachable(_))));
+    assert_matches!(device.call(hub.local(), ECHO, b"", PATIENCE).await, Err(CallError::Unreachable(_)));
     assert_eq!(call(b"a").await, Err(CallError::NotServed));
     let runs = Arc::new(AtomicUsize::new(0));
     let serve = |admits: bool| {
@@ -107,7 +108,7 @@ async fn a_late_answer_is_not_taken_for_that_of_the_next_call() {
     );
     device.call_at(&address, ECHO, b"", PATIENCE).await.expect("it dials");
     let late = device.call(hub.local(), ECHO, b"slow", Duration::from_millis(20)).await;
-    assert!(matches!(late, Err(CallError::NoAnswer(_))), "{late:?}");
+    assert_matches!(late, Err(CallError::NoAnswer(_)));
     assert_eq!(device.call(hub.local(), ECHO, b"next", PATIENCE).await, Ok(b"next".to_vec()));
 }
 
@@ -119,5 +120,5 @@ async fn an_answer_that_is_too_large_is_not_sent() {
     let call =
         async |bytes| device.call_at(&address, wider, &vec![0; bytes], PATIENCE).await.map(|it| it.len());
     assert_eq!(call(50_000).await, Ok(100_000));
-    assert!(matches!(call(50_001).await, Err(CallError::NoAnswer(_))));
+    assert_matches!(call(50_001).await, Err(CallError::NoAnswer(_)));
 }

@@ -1,5 +1,6 @@
 //! Streams between two nodes: receipts, concurrent streams, and dropped handles.
 
+use std::assert_matches;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
@@ -327,7 +328,7 @@ async fn a_subscriber_after_the_close_gets_closed() {
     node.replica.close().await;
     let mut news = node.replica.news();
     let told = timeout(PATIENCE, news.recv()).await.expect("at once");
-    assert!(matches!(told, Ok(News::Closed)), "{told:?}");
+    assert_matches!(told, Ok(News::Closed));
     let read = timeout(PATIENCE, node.replica.read_from(1, Duration::from_secs(3600))).await;
     assert_eq!(read.expect("at once"), Err(0));
     node.network.leave_all().await;

@@ -1,5 +1,6 @@
 //! Backups that are wrong although their checksums are valid, and the files that a backup touches.
 
+use std::assert_matches;
 use std::fs;
 
 use rejoin_core::engine::WriteError;
@@ -84,7 +85,7 @@ fn a_backup_with_a_wrong_root_creates_no_store() {
     fs::write(&file, resealed(other)).unwrap();
     verify(&file, &mut |_| {}).unwrap();
     let refused = load(&file, &mut begin, &mut |_| {});
-    assert!(matches!(refused, Err(BackupError::OtherRoot { .. })), "{refused:?}");
+    assert_matches!(refused, Err(BackupError::OtherRoot { .. }));
     assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 1, "nothing is left of the store");
 
     fs::write(&file, sound).unwrap();

@@ -1,5 +1,6 @@
 //! A large store opens without reading all its pages. Damage is still never read as data.
 
+use std::assert_matches;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -59,7 +60,7 @@ fn damage(path: &Path, key: u8) {
 }
 
 fn assert_refused(path: &Path, why: &str) {
-    assert!(matches!(open(path), Err(OpenError::Damaged { .. })), "{why}");
+    assert_matches!(open(path), Err(OpenError::Damaged { .. }), "{why}");
 }
 
 #[test]
@@ -72,7 +73,7 @@ fn a_damaged_page_fails_its_read_and_the_next_opening() {
         let (store, _) = open(&path).expect("the opening does not read that page");
         assert_eq!(store.get(Table::Stage, &[7]).unwrap(), Some(value(7)));
         let read = store.get(Table::Stage, &[key]).map(drop);
-        assert!(matches!(read, Err(StoreError::Damaged(_))), "{read:?}");
+        assert_matches!(read, Err(StoreError::Damaged(_)));
         let _ = store.close();
         assert_refused(&path, "the damage is not forgotten");
     }
@@ -85,7 +86,7 @@ fn a_store_without_checksums_gets_them_when_it_is_verified() {
     open(&path).unwrap().0.close().unwrap();
     damage(&path, 3);
     let (store, _) = open(&path).expect("the opening does not read that page");
-    assert!(matches!(store.get(Table::Stage, &[3]), Err(StoreError::Damaged(_))));
+    assert_matches!(store.get(Table::Stage, &[3]), Err(StoreError::Damaged(_)));
 }
 
 #[test]

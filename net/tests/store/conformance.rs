@@ -1,5 +1,6 @@
 //! The disk store behaves like the in-memory store. Snapshots are stable, and all data survives a reopen.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
@@ -142,7 +143,7 @@ fn all_data_survives_a_reopen() {
         store.show().unwrap();
         if commit.id % 2 == 0 {
             store.close().unwrap();
-            assert!(matches!(writer.commit(commit), Err(StoreError::Io(_))), "it is closed");
+            assert_matches!(writer.commit(commit), Err(StoreError::Io(_)), "it is closed");
         } else {
             drop((store, writer));
         }

@@ -1,5 +1,7 @@
 //! Failing disks and full disks.
 
+use std::assert_matches;
+
 use rejoin_core::store::{Commit, MemoryStore, StoreError};
 use rejoin_net::store::{OpenOptions, RedbStore, Writer};
 
@@ -141,7 +143,7 @@ fn a_full_disk_refuses_commits_until_there_is_room() {
         script.iter().for_each(|commit| run.commit(commit));
         assert!(!run.refused.is_empty(), "{blocks} blocks do not hold it all");
         for (commit, error) in &run.refused {
-            assert!(matches!(error, StoreError::Full(_)), "commit {}: {error}", commit.id);
+            assert_matches!(error, StoreError::Full(_), "commit {}: {error}", commit.id);
         }
         refused += run.refused.len();
         run.refused.clear();

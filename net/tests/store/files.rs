@@ -1,5 +1,6 @@
 //! Store files: foreign files are left untouched, copies are detected, and one process locks a directory.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -45,7 +46,7 @@ fn a_store_is_created_and_reopened() {
     assert_eq!(contents(&open(&path).unwrap()).unwrap(), models(&commits(20, 41))[20]);
     assert_eq!(fs::read_dir(&directory).unwrap().count(), 1, "nothing but the store is left");
     assert!(open(&path).unwrap().file_bytes().unwrap() >= 72 * 1024);
-    assert!(matches!(open(&directory.path().join("no/store")), Err(OpenError::NoAccess { .. })));
+    assert_matches!(open(&directory.path().join("no/store")), Err(OpenError::NoAccess { .. }));
 }
 
 /// Regression: closing a store with a live reader left the file as after a crash, so the next opening checked all of it.
@@ -94,7 +95,7 @@ fn a_store_that_is_being_created_is_locked() {
     let path = directory.path().join("store");
     let first = FreshStore::begin(&path, &OpenOptions::default()).unwrap();
     let second = FreshStore::begin(&path, &OpenOptions::default());
-    assert!(matches!(second, Err(OpenError::InUse { .. })), "{second:?}");
+    assert_matches!(second, Err(OpenError::InUse { .. }));
     first.put_in_place().unwrap();
     assert_eq!(open(&path).unwrap().count(Table::Rows).unwrap(), 0);
     drop(FreshStore::begin(&path, &OpenOptions::default()).unwrap());
@@ -107,10 +108,10 @@ fn a_file_that_is_not_a_store_is_not_touched() {
     let path = directory.path().join("file");
     for text in ["", "x", "redb", "Dear diary,\n", &"words ".repeat(20_000)] {
         fs::write(&path, text).unwrap();
-        assert!(matches!(refused(&path), OpenError::NotAStore { .. }));
+        assert_matches!(refused(&path), OpenError::NotAStore { .. });
     }
     let error = open(directory.path()).unwrap_err();
-    assert!(matches!(error, OpenError::NotAFile { .. }), "{error}");
+    assert_matches!(error, OpenError::NotAFile { .. }, "{error}");
 }
 
 #[test]
@@ -119,14 +120,14 @@ fn the_database_of_another_program_is_not_touched() {
     let path = directory.path().join("other");
     let database = redb::Database::create(&path).unwrap();
     drop(database);
-    assert!(matches!(refused(&path), OpenError::NotAStore { .. }));
+    assert_matches!(refused(&path), OpenError::NotAStore { .. });
     for table in [TableDefinition::<&[u8], &[u8]>::new("meta"), TableDefinition::new("things")] {
         let database = redb::Database::open(&path).unwrap();
         let transaction = database.begin_write().unwrap();
         transaction.open_table(table).unwrap().insert(b"a".as_slice(), b"b".as_slice()).unwrap();
         transaction.commit().unwrap();
         drop(database);
-        assert!(matches!(refused(&path), OpenError::NotAStore { .. }));
+        assert_matches!(refused(&path), OpenError::NotAStore { .. });
     }
 }
 
@@ -159,7 +160,7 @@ fn another_file_format_of_redb_is_not_touched() {
         bytes[slot] = found;
         fs::write(&path, bytes).unwrap();
         let error = refused(&path);
-        assert!(matches!(error, OpenError::OtherFile { found: seen, .. } if seen == found), "{error}");
+        assert_matches!(error, OpenError::OtherFile { found: seen, .. } if seen == found, "{error}");
     }
 }
 
@@ -196,7 +197,7 @@ fn the_largest_number_of_transactions_wraps() {
 fn a_store_in_use_is_refused() {
     let (_directory, path) = store(5);
     let (store, writer) = RedbStore::open(&path, &OpenOptions::default()).unwrap();
-    assert!(matches!(refused(&path), OpenError::InUse { .. }));
+    assert_matches!(refused(&path), OpenError::InUse { .. });
     assert!(redb::Database::open(&path).is_err(), "other programs are kept out too");
     store.close().unwrap();
     open(&path).unwrap();
@@ -229,7 +230,7 @@ fn a_lock_error_names_the_owning_process() {
     drop(lock);
     assert_eq!(fs::read(path).unwrap(), b"", "a number left behind would mislead");
     DirLock::take(directory.path()).unwrap();
-    assert!(matches!(DirLock::take(&directory.path().join("no")), Err(LockError::Io { .. })));
+    assert_matches!(DirLock::take(&directory.path().join("no")), Err(LockError::Io { .. }));
 }
 
 /// Release 0.1.0 takes backends of redb 4, and its programs lock files with that version.
@@ -246,12 +247,12 @@ fn a_backend_of_redb_4_opens_writes_and_locks_a_store() {
     };
     let new = open(&path).unwrap();
     let before = contents(&new);
-    assert!(matches!(open_old(), Err(OpenError::InUse { .. })));
+    assert_matches!(open_old(), Err(OpenError::InUse { .. }));
     new.close().unwrap();
 
     let (old, writer) = open_old().unwrap();
     assert_eq!(contents(&old), before);
-    assert!(matches!(open(&path), Err(OpenError::InUse { .. })));
+    assert_matches!(open(&path), Err(OpenError::InUse { .. }));
     writer.set_host(b"name", Some(b"board")).unwrap();
     old.close().unwrap();
     let (_store, writer) = RedbStore::open(&path, &OpenOptions::default()).unwrap();

@@ -1,5 +1,6 @@
 //! Files of release 0.1.0 are converted to the packed layout, and survive an interruption at every step.
 
+use std::assert_matches;
 use std::sync::LazyLock;
 
 use redb::{ReadableDatabase, ReadableTable as _, TableDefinition};
@@ -122,8 +123,9 @@ fn opens_with(fault: Fault) -> bool {
     match opened {
         Ok((store, _writer)) => assert!(contents(&store).unwrap() == RELEASED.1, "{fault:?}"),
         Err(error) => {
-            assert!(
-                matches!(error, OpenError::Unready { .. } | OpenError::NoAccess { .. }),
+            assert_matches!(
+                error,
+                OpenError::Unready { .. } | OpenError::NoAccess { .. },
                 "{fault:?}: {error}"
             );
         }
@@ -173,6 +175,6 @@ fn a_damaged_file_is_not_converted_however_large_it_is() {
     bytes[at] ^= 1;
     let disk = TestDisk::new(bytes.clone());
     let options = OpenOptions { verify_bytes: 0, ..OpenOptions::default() };
-    assert!(matches!(RedbStore::open_on(disk.clone(), &options), Err(OpenError::Damaged { .. })));
+    assert_matches!(RedbStore::open_on(disk.clone(), &options), Err(OpenError::Damaged { .. }));
     assert!(disk.bytes() == bytes);
 }

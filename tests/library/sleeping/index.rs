@@ -1,5 +1,6 @@
 //! The index spares a start the stores, and is never believed over a store.
 
+use std::assert_matches;
 use std::fs;
 
 use rejoin::{Listed, Node, What};
@@ -105,7 +106,7 @@ async fn a_file_that_was_damaged_in_its_sleep_is_quarantined_when_it_wakes() {
     let hub = hub(&home).await;
     fs::write(home.path().join(format!("spaces/{}.redb", spaces[0].id)), [7; 5000]).expect("written");
     let space = hub.space_named("s0").expect("wakes");
-    assert!(matches!(space.incidents().get().expect("read")[0].what, What::Quarantined(_)));
+    assert_matches!(space.incidents().get().expect("read")[0].what, What::Quarantined(_));
     assert_eq!((likes(&space), hub.quarantined().len()), (0, 1));
     drop(space);
     all_asleep(&hub).await;

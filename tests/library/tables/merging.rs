@@ -1,5 +1,7 @@
 //! Writes, merges and undo.
 
+use std::assert_matches;
+
 use rejoin::{Change, Error, Result, Run, Scope, Step, Value};
 use serde_json::json;
 
@@ -18,7 +20,7 @@ async fn edits_of_different_fields_and_tags_all_stay() -> Result<()> {
     bo.patch("t1", json!({ "title": "Ship it" })).await?;
     bo.patch_at("t1", &["tags"], json!({ "blue": true })).await?;
     let mut feed = pair.spaces[1].feed(Scope::Space, None).await?;
-    assert!(matches!(feed.next().await?, Some(Step::Anew(_))));
+    assert_matches!(feed.next().await?, Some(Step::Anew(_)));
     pair.meet().await?;
     let tags = [("blue".into(), true), ("red".into(), true)].into();
     let merged = Task { title: "Ship it".into(), done: true, due: None, tags };

@@ -3,6 +3,7 @@
 use alloc::collections::BTreeSet;
 use alloc::string::{String, ToString};
 use alloc::vec::Vec;
+use core::assert_matches;
 use core::ops::ControlFlow;
 
 use automerge::transaction::Transactable;
@@ -476,7 +477,7 @@ fn utf16_positions_cannot_split_a_character() {
     a.write(|_, rows| kept.splice(rows, "body", 0, 0, "a😀b")).unwrap();
     for (at, delete) in [(2, 0), (1, 1), (2, 1), (5, 0), (0, 5)] {
         let wrong = a.write(|_, rows| kept.splice(rows, "body", at, delete, "x"));
-        assert!(matches!(wrong, Err(DataError::Document(_))), "{at} {delete}");
+        assert_matches!(wrong, Err(DataError::Document(_)), "{at} {delete}");
     }
     a.write(|_, rows| kept.splice(rows, "body", 3, 1, "👩‍🚀")).unwrap();
     a.write(|_, rows| kept.splice(rows, "body", 1, 2, "")).unwrap();

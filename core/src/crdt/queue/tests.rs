@@ -2,6 +2,7 @@
 
 use alloc::format;
 use alloc::string::ToString;
+use core::assert_matches;
 
 use super::*;
 
@@ -92,7 +93,7 @@ fn the_newer_of_two_claims_wins() {
     assert_eq!(b.write(|view, rows| view.renew(rows, &id, &second)), Ok(true));
     assert_eq!(b.write(|view, rows| view.nack(rows, &id, Some(&second), LEASE, "no")), Ok(true));
     let job = b.jobs().remove(0);
-    assert!(matches!(job.stage, Stage::Open(until) if until >= 30_000), "{job:?}");
+    assert_matches!(job.stage, Stage::Open(until) if until >= 30_000, "{job:?}");
     assert_eq!(job.trouble.as_deref(), Some("no"));
 }
 
@@ -128,10 +129,8 @@ fn pushes_under_one_key_are_one_job() {
     assert_eq!(id, push(&mut b, Duration::ZERO));
     meet(&mut a, &mut b);
     assert_eq!((texts(&a).len(), push(&mut a, Duration::ZERO)), (1, id));
-    assert!(
-        matches!(a.jobs()[0].stage, Stage::Open(until) if until >= 30_000),
-        "the delay of the first push applies"
-    );
+    assert_matches!(a.jobs()[0].stage, Stage::Open(until) if until >= 30_000,
+        "the delay of the first push applies");
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Tests of large, damaged and interrupted bulk syncs. The next attempt reuses the staged entries.
 
+use core::assert_matches;
+
 use super::hostile::crowd;
 use super::*;
 use crate::feed::Retention;
@@ -96,7 +98,7 @@ fn a_damaged_dot_is_reported_even_if_the_peer_has_staged_its_entry() {
     });
     scanned.and_then(|()| store.apply(&Commit::new(0, changes))).unwrap();
     pair.meet(2, |_, message| assert!(!matches!(message, Message::BulkChunk(_))));
-    assert!(matches!(pair.engines[0].health(), Err(StoreError::Damaged(_))));
+    assert_matches!(pair.engines[0].health(), Err(StoreError::Damaged(_)));
 }
 
 #[test]

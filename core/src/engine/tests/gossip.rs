@@ -1,6 +1,7 @@
 //! Gossip is judged by the next poll. A signature is verified at most once, and is only stored or relayed if it was verified.
 
 use alloc::sync::Arc;
+use core::assert_matches;
 use core::sync::atomic::{AtomicUsize, Ordering};
 
 use rejoin_testkit::properties;
@@ -172,7 +173,7 @@ fn a_long_chain_costs_one_signature_and_is_announced() {
     assert_eq!((verified.load(Ordering::Relaxed), reader.stats().deltas_from_gossip), (1, NEWS as u64 + 1));
     assert!(stored_signatures_are_valid(&reader));
     let [announcement] = &published[..] else { panic!("{} messages", published.len()) };
-    assert!(matches!(crate::codec::decode(announcement), Ok(Gossip::Announce(_))));
+    assert_matches!(crate::codec::decode(announcement), Ok(Gossip::Announce(_)));
     assert_eq!(backlog(&mut counting_reader().0, &published).1, [Verdict::Relay]);
     assert_eq!(backlog(&mut reader, &frames), (Vec::new(), [Verdict::Ignore; NEWS + 1].into()));
 }
@@ -265,7 +266,7 @@ properties! {
 fn announcement(writer: &mut Engine<MemoryStore>) -> Vec<u8> {
     write(writer, 0, &"a".repeat(2 * crate::limits::GOSSIP_BYTES));
     let frame = drain(writer).0.remove(0);
-    assert!(matches!(codec::decode(&frame), Ok(Gossip::Announce(_))));
+    assert_matches!(codec::decode(&frame), Ok(Gossip::Announce(_)));
     frame
 }
 

@@ -1,6 +1,7 @@
 //! Tests of writes and failures while the commit that ends a bulk sync is in flight.
 
 use alloc::vec::Vec;
+use core::assert_matches;
 
 use super::{NOW, Pair, apart, engine, write};
 use crate::boundary::{Event, Input, Now, Output, SessionId};
@@ -148,7 +149,7 @@ fn an_entry_that_is_missing_ends_the_merge_before_anything_is_written() {
     let last = staged.pop().expect("it was staged");
     store.apply(&Commit::new(0, alloc::vec![(Table::Stage, last, None)])).unwrap();
     let before = store.clone();
-    assert!(matches!(store.apply(&commit), Err(StoreError::Damaged(_))));
+    assert_matches!(store.apply(&commit), Err(StoreError::Damaged(_)));
     assert_eq!(store, before);
 }
 

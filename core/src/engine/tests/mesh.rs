@@ -1,5 +1,7 @@
 //! Tests of receipts for gossip, and of reports that postpone a hello.
 
+use core::assert_matches;
+
 use super::*;
 
 const SESSION: SessionId = SessionId(1);
@@ -22,7 +24,7 @@ fn publish(pair: &mut Pair, row: u8) -> Dot {
     let frame = pair.published.pop().unwrap();
     assert!(publishes_change(&frame));
     pair.engines[1].gossiped_by_peer(NOW, SESSION, GossipId(1), &frame);
-    assert!(matches!(pair.engines[1].poll_output(), Some(Output::Judged { verdict: Verdict::Relay, .. })));
+    assert_matches!(pair.engines[1].poll_output(), Some(Output::Judged { verdict: Verdict::Relay, .. }));
     pair.drain(1);
     let own = pair.engines[0].replica().unwrap();
     Dot::new(own, pair.engines[0].version_vector().seq(&own))
@@ -37,7 +39,7 @@ fn a_receipt_leaves_only_when_the_delta_is_durable_and_the_delta_does_not_return
     let commits = pair.held.take().unwrap();
     pair.persist(1, &commits[0]);
     pair.drain(1);
-    pair.carry(1, |_, message| assert!(matches!(message, Message::Vector(_) | Message::Root(_))));
+    pair.carry(1, |_, message| assert_matches!(message, Message::Vector(_) | Message::Root(_)));
     assert!(pair.engines[0].held_by(SESSION).unwrap().contains(&dot));
     let root = pair.engines[0].root().unwrap();
     assert_eq!(pair.events[0].last(), Some(&Event::InSync { session: SESSION, root }));

@@ -1,6 +1,7 @@
 //! Tests that the receiver of a frame of deltas restores the omitted parts exactly, or requests them.
 
 use alloc::collections::BTreeMap;
+use core::assert_matches;
 use core::ops::ControlFlow;
 
 use rejoin_testkit::properties;
@@ -323,6 +324,6 @@ fn a_frame_is_full_at_the_limits_that_its_receiver_checks() {
             }
         }
         let opened = frame::open(&frame::seal(&Message::Deltas(packer.finish())));
-        assert!(matches!(opened, Ok(Message::Deltas(frame)) if frame.deltas.0.len() == limit));
+        assert_matches!(opened, Ok(Message::Deltas(frame)) if frame.deltas.0.len() == limit);
     }
 }

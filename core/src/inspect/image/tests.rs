@@ -4,6 +4,7 @@ use alloc::boxed::Box;
 use alloc::format;
 use alloc::vec;
 use alloc::vec::Vec;
+use core::assert_matches;
 
 use super::frame::Kind as Block;
 use super::*;
@@ -209,7 +210,7 @@ fn flipped_bits_and_truncation_are_detected() {
         assert!(parts(&flipped).is_err(), "a bit of byte {at}");
         assert!(parts(&bytes[..at]).is_err(), "cut at {at}");
     }
-    assert!(matches!(parts(&[&*bytes, b"x"].concat()), Err(ImageError::Damaged { .. })));
+    assert_matches!(parts(&[&*bytes, b"x"].concat()), Err(ImageError::Damaged { .. }));
     assert_eq!(parts(b"redb"), Err(ImageError::NotAnImage));
     let mut newer = bytes;
     newer[8] = 9;
@@ -394,6 +395,6 @@ fn heads_have_to_be_signed() {
         Ok(given.len())
     };
     let mut reader = ImageReader::begin(&mut source, &RejectsAll).unwrap();
-    assert!(matches!(reader.next_part(), Ok(Some(Part::Space(_)))));
-    assert!(matches!(reader.next_part(), Err(ImageError::Damaged { why, .. }) if why.contains("not signed")));
+    assert_matches!(reader.next_part(), Ok(Some(Part::Space(_))));
+    assert_matches!(reader.next_part(), Err(ImageError::Damaged { why, .. }) if why.contains("not signed"));
 }

@@ -1,5 +1,7 @@
 //! Tests of the membership handshake.
 
+use core::assert_matches;
+
 use super::*;
 
 /// A device with its records.
@@ -241,10 +243,7 @@ fn records_from_a_removed_device_are_ignored() {
         let mut from = Gate::new(boundary::Role::Initiator, [&[1], &[2]], [5; 8], None);
         let mut to = Gate::new(boundary::Role::Responder, [&[2], &[1]], [5; 8], None);
         let open = bo.with(|here| from.open(here));
-        assert!(
-            matches!(ada.with(|here| to.receive(here, &open))[..], [Step::Send(_)]),
-            "asks for the chain"
-        );
+        assert_matches!(ada.with(|here| to.receive(here, &open))[..], [Step::Send(_)], "asks for the chain");
         let chain = [&[0xff, 3], &crate::codec::encode(&records)[..]].concat();
         assert_eq!(ada.with(|here| to.receive(here, &chain)), [Step::Refuse(Refusal::Removed)]);
     }

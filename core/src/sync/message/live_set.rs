@@ -74,6 +74,7 @@ fn bitmap(offsets: impl DoubleEndedIterator<Item = u64> + Clone) -> Option<LiveS
 #[cfg(test)]
 mod tests {
     use alloc::collections::BTreeSet;
+    use core::assert_matches;
 
     use rejoin_testkit::properties;
 
@@ -93,10 +94,10 @@ mod tests {
     #[test]
     fn the_shortest_form_is_chosen() {
         let all: Vec<u64> = (0..256).collect();
-        assert!(matches!(LiveSet::new(0, &all), LiveSet::Runs(_)));
+        assert_matches!(LiveSet::new(0, &all), LiveSet::Runs(_));
         let half: Vec<u64> = (0..256).filter(|seq| seq * 7 % 13 < 7).collect();
-        assert!(matches!(LiveSet::new(0, &half), LiveSet::Bitmap(_)));
-        assert!(matches!(LiveSet::new(0, &[3, 90_000, 200_000]), LiveSet::Gaps(_)));
+        assert_matches!(LiveSet::new(0, &half), LiveSet::Bitmap(_));
+        assert_matches!(LiveSet::new(0, &[3, 90_000, 200_000]), LiveSet::Gaps(_));
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Tests the conversion of a board, and boards that release 0.1.0 shares with this version.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use rejoin::core::crdt::ItemId;
@@ -164,7 +165,7 @@ async fn the_release_shows_a_notice_on_a_new_board_and_damages_nothing() {
     add(&ada, "milk", Column::Doing);
     assert_eq!(meet(&net, &spaces).await, ["", "milk", ""]);
     let released = Released::new(&spaces[1]);
-    assert!(matches!(&released.titles()[..], [only] if only.starts_with("Update this app")));
+    assert_matches!(&released.titles()[..], [only] if only.starts_with("Update this app"));
     released.finish("Update");
     released.add("bread");
     assert_eq!(meet(&net, &spaces).await, ["bread", "milk", ""]);

@@ -1,5 +1,6 @@
 //! Hosts an engine: its store, its streams and, in a closed space, their handshakes. This file is compiled for both versions.
 
+use std::assert_matches;
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::take;
 use std::ops::ControlFlow;
@@ -240,7 +241,7 @@ impl Device for Host {
             Stimulus::Write(seed) => self.write(seed),
             Stimulus::Undo => {
                 let undone = self.engine.undo(self.now);
-                assert!(matches!(undone, Ok(_) | Err(WriteError::NotAllowed)), "{undone:?}");
+                assert_matches!(undone, Ok(_) | Err(WriteError::NotAllowed));
                 self.drain();
             }
             Stimulus::Remove(member) => {
