@@ -37,7 +37,8 @@ mod election;
 mod links;
 mod member;
 mod members;
-mod messages;
+#[doc(hidden)]
+pub mod messages;
 mod proposer;
 mod requests;
 #[doc(hidden)]

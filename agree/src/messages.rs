@@ -35,7 +35,7 @@ pub(crate) struct Greeting {
 
 /// A follower's answer to entries or to a heartbeat.
 #[derive(Serialize, Deserialize)]
-pub(crate) enum Appended {
+pub enum Appended {
     All,
     UpTo(Option<LogId>),
     /// The follower lacks the entry before them.
@@ -67,7 +67,7 @@ impl Appended {
 
 /// A piece of a snapshot.
 #[derive(Serialize, Deserialize)]
-pub(crate) struct Piece {
+pub struct Piece {
     /// The vote of the leader that sends it.
     pub(crate) vote: Vote,
     about: About,
@@ -77,7 +77,7 @@ pub(crate) struct Piece {
 }
 
 impl Piece {
-    pub(crate) fn all(vote: Vote, snapshot: &Snapshot) -> impl Iterator<Item = Self> {
+    pub fn all(vote: Vote, snapshot: &Snapshot) -> impl Iterator<Item = Self> {
         let (about, claims) = (About::of(&snapshot.meta), &snapshot.snapshot);
         (0..).step_by(PIECE_BYTES).zip(claims.chunks(PIECE_BYTES)).map(move |(offset, bytes)| Self {
             vote,
@@ -90,21 +90,21 @@ impl Piece {
 }
 
 /// A follower's answer to a piece: its vote, or a refusal.
-pub(crate) type Received = Result<Vote, Refusal>;
+pub type Received = Result<Vote, Refusal>;
 
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
-pub(crate) enum Refusal {
+pub enum Refusal {
     /// The leader must begin again. A position is the name of a snapshot and an offset in it.
     Gap { expected: (String, usize), found: (String, usize) },
 }
 
 /// The pieces of one snapshot that a follower has so far.
 #[derive(Default)]
-pub(crate) struct Arriving(Option<(About, Vec<u8>)>);
+pub struct Arriving(Option<(About, Vec<u8>)>);
 
 impl Arriving {
     /// Returns the snapshot after its last piece. A piece may come twice.
-    pub(crate) fn add(&mut self, piece: Piece) -> Result<Option<Snapshot>, Refusal> {
+    pub fn add(&mut self, piece: Piece) -> Result<Option<Snapshot>, Refusal> {
         let Piece { about, offset, bytes, is_last, .. } = piece;
         if offset == 0 {
             self.0 = Some((about.clone(), Vec::new()));

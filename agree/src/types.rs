@@ -61,7 +61,7 @@ pub type Vote = alias::VoteOf<Types>;
 pub(crate) type Members = alias::StoredMembershipOf<Types>;
 pub(crate) type Meta = alias::SnapshotMetaOf<Types>;
 /// Its data is the encoded table of claims.
-pub(crate) type Snapshot = alias::SnapshotOf<Types, Vec<u8>>;
+pub type Snapshot = alias::SnapshotOf<Types, Vec<u8>>;
 
 /// What a snapshot covers, as it is stored and sent. Raft's own type drops the name, so its bytes would not be canonical.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]

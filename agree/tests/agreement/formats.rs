@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use openraft::raft::AppendEntriesRequest;
-use openraft::{EntryPayload, Membership};
+use openraft::raft::{AppendEntriesRequest, VoteResponse};
+use openraft::{EntryPayload, Membership, SnapshotMeta, StoredMembership};
 use rejoin::claims::wire::{Act, Id};
 use rejoin::core::codec::encode;
 use rejoin_agree::claims::{Claims, Stamp};
-use rejoin_agree::types::{Batch, Entry, Hub, Types, Vote};
+use rejoin_agree::messages::{Appended, Piece, Received, Refusal};
+use rejoin_agree::types::{Batch, Entry, Hub, Snapshot, Types, Vote};
 
 use crate::{claim, device};
 
@@ -40,6 +41,27 @@ fn the_bytes_are_those_of_format_1() {
     let append =
         AppendEntriesRequest::<Types> { vote, prev_log_id: Some(log_id), entries, leader_commit: None };
     let bytes = encode(&(append, (vote, Some(log_id)), claims, replies));
-    let hex: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-    assert_eq!(hex, FORMAT_1);
+    assert_eq!(hex(&bytes), FORMAT_1);
+}
+
+/// Recorded with openraft 0.9, whose own types were sent.
+const PIECE_AND_ANSWERS: &str = "\
+    0307010103070901030709010107010700000139000201c80100010103070902030307010003070101000139000139ac0203\
+    07010101030709";
+
+#[test]
+fn pieces_and_answers_have_the_bytes_of_protocol_1() {
+    let (last, vote) = (Some(openraft::testing::log_id::<Types>(3, 7, 9)), Vote::new_committed(3, 7));
+    let members = Membership::new(vec![BTreeSet::from([7])], BTreeMap::from([(7, Hub::default())])).unwrap();
+    let meta = SnapshotMeta { last_log_id: last, last_membership: StoredMembership::new(last, members) };
+    let piece = Piece::all(vote, &Snapshot { meta, snapshot: vec![1, 200] }).next().unwrap();
+    let appended = [Appended::All, Appended::UpTo(last), Appended::Conflict, Appended::HigherVote(vote)];
+    let gap = Refusal::Gap { expected: ("9".into(), 0), found: ("9".into(), 300) };
+    let received: [Received; 2] = [Ok(vote), Err(gap)];
+    let voted = VoteResponse::<Types>::new(vote, last, true);
+    assert_eq!(hex(&encode(&(piece, appended, received, voted))), PIECE_AND_ANSWERS);
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -138,6 +138,23 @@ async fn a_group_grows_by_snapshots_and_outlives_its_first_hub() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_hub_receives_a_snapshot_of_several_pieces() {
+    let (mut hubs, list) = founded(1).await;
+    let (claims, long) = (hubs[0].claims(), |number: u64| format!("{number:0256}"));
+    for first in (0..1200).step_by(30) {
+        let some = (first..first + 30).map(async |number| claims.claim(&long(number), &long(0), None).await);
+        futures::future::try_join_all(some).await.unwrap();
+    }
+    hubs[0].sees(|group| group.entries <= 12).await;
+    let mut new = Hub::new().await;
+    new.start(&list).await;
+    claims.add_hub(&new.address).await.unwrap();
+    claims.remove_hub(hubs[0].node.id()).await.unwrap();
+    hubs[0].stop().await;
+    assert_eq!(new.sees(|group| group.leader == Some(new.node.id())).await.claims, 1200);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_group_of_seven_hubs_takes_no_eighth() {
     let (hubs, list) = founded(7).await;
     let mut eighth = Hub::new().await;

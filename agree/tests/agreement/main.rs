@@ -6,6 +6,7 @@ mod closing;
 mod disk;
 mod formats;
 mod groups;
+mod pieces;
 mod power;
 #[path = "../../../net/tests/store/random.rs"]
 mod random;
