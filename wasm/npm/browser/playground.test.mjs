@@ -135,7 +135,7 @@ test("the user's actions are copied as a standalone test that passes", async (t)
   const place = await mkdtemp(new URL("scratch-", PACKAGE).pathname);
   t.after(() => rm(place, { recursive: true }));
   await writeFile(`${place}/it.test.ts`, script);
-  const strict = ["--noEmit", "--strict", "--skipLibCheck", "--noUncheckedIndexedAccess", "--module", "nodenext", "--target", "es2022", "--types", "node"];
+  const strict = ["--ignoreConfig", "--noEmit", "--strict", "--skipLibCheck", "--noUncheckedIndexedAccess", "--module", "nodenext", "--target", "es2022", "--types", "node"];
   await program("node_modules/.bin/tsc", [...strict, `${place}/it.test.ts`], { cwd: PACKAGE });
   await writeFile(`${place}/it.test.mjs`, (await transform(script, { loader: "ts" })).code);
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;

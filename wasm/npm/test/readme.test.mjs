@@ -45,10 +45,10 @@ test("the tutorial's program compiles, and counts one purchase for each run", as
   const cwd = await scratch(t);
   await writeFile(`${cwd}/shop.mts`, program);
   const tsc = new URL("../node_modules/typescript/bin/tsc", import.meta.url).pathname;
-  await run(process.execPath, [tsc, "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "--types", "node", "--rootDir", ".", "shop.mts"], { cwd });
+  await run(process.execPath, [tsc, "--ignoreConfig", "--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "--target", "es2022", "--types", "node", "shop.mts"], { cwd });
   const apples = (bought) => `[ [ 'apples', { amount: 6, bought: ${bought} } ] ]\n`;
   for (const [purchases, before] of [[1, "[]\n"], [2, apples(true)]]) {
-    const { stdout } = await run(process.execPath, ["shop.mjs", "alone"], { cwd });
+    const { stdout } = await run(process.execPath, ["shop.mts", "alone"], { cwd });
     assert.equal(stdout, `${before}${apples(false)}${apples(true)}purchases: ${purchases}\n`);
   }
 });

@@ -6,7 +6,7 @@ import { network } from "rejoin/testing";
 
 import { Source } from "../dist/readable.js";
 
-// In Node 20, `--test-timeout` limits only the whole file. A lost notification must fail its own test.
+// A lost notification would wait for the whole `--test-timeout`.
 const test = (name, run) => unlimited(name, { timeout: 120_000 }, run);
 
 const schema = {
