@@ -1,5 +1,7 @@
 //! Adds and removes hubs, on the leader. If the old and the new majorities may be disjoint, the change passes through joint consensus.
 
+#![expect(clippy::result_large_err, reason = "the error is the reply to a rare request")]
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 

@@ -400,8 +400,8 @@ pub fn parse_hex<const N: usize>(text: &str) -> Option<[u8; N]> {
         return None;
     }
     let mut out = [0; N];
-    for (pair, byte) in bytes.chunks_exact(2).zip(&mut out) {
-        *byte = digit(pair[0])? << 4 | digit(pair[1])?;
+    for (&[high, low], byte) in bytes.as_chunks().0.iter().zip(&mut out) {
+        *byte = digit(high)? << 4 | digit(low)?;
     }
     Some(out)
 }

@@ -54,7 +54,7 @@ mod tests {
         let weak = Arc::downgrade(&node.0);
         let (copy, tasks) = (node.clone(), [Node::borrowed(&weak).expect("it runs"), node.for_task()]);
         drop(node);
-        assert_matches!(open().await, Err(Error::Lock(_)), "the app still has a handle");
+        assert_matches!(open().await.err(), Some(Error::Lock(_)), "the app still has a handle");
         drop(copy);
         assert!(Node::borrowed(&weak).is_none(), "no new work begins");
         // This runs only once `open` waits.

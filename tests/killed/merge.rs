@@ -24,7 +24,7 @@ pub(crate) async fn work(folder: &Path) {
     let node = node(folder).await;
     let likes = node.join(&ticket).await.expect("it joins").counter("likes");
     let saved = fs::File::create(folder.join("saved")).expect("a file");
-    for count in 1.. {
+    for count in 1..u64::MAX {
         likes.add(1).await.expect("saved");
         saved.set_len(count).expect("it grows");
     }

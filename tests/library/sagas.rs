@@ -249,9 +249,7 @@ async fn a_step_that_crashes_its_app_is_compensated_and_a_crashing_compensation_
         for (step, call) in [("seat", "step"), ("seat", "compensation"), (last, "stuck")] {
             assert_eq!(crash_within(&office, step).await, call);
         }
-        assert_matches!(state(&office), SagaState::Stuck(found) if found.contains(why),
-            "{:?}",
-            state(&office));
+        assert_matches!(state(&office), SagaState::Stuck(found) if found.contains(why));
     }
     Ok(())
 }

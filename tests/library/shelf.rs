@@ -143,7 +143,8 @@ async fn a_full_host_reports_every_lost_write() {
     counter.add(1).await.expect("kept");
     host.fail(Some(StoreError::Full("the quota of this page".into())));
     let lost = counter.add(10).await;
-    assert_matches!(&lost, Err(Error::Lost(lost)) if lost.0 == StoreError::Full("the quota of this page".into()));
+    let full = StoreError::Full("the quota of this page".into());
+    assert_matches!(&lost, Err(Error::Lost(lost)) if lost.0 == full);
     assert_eq!(counter.get().expect("reads go on"), 1);
     host.fail(None);
     counter.add(100).await.expect("there is room again");

@@ -48,7 +48,8 @@ fn a_key_passes_on_only_after_its_lease_and_with_a_higher_token() {
     assert_eq!(claims.apply(None, renew("ada", 2)), Reply::NotHeld);
     assert_eq!(claims.apply(None, renew("bo", 1)), Reply::NotHeld);
     claims.advance(Some(at(1, 115)));
-    assert_matches!(claims.apply(None, claim("k", "bo", None)), Reply::Held(by) if by.holder == "ada" && by.token == 1);
+    let refused = claims.apply(None, claim("k", "bo", None));
+    assert_matches!(refused, Reply::Held(by) if by.holder == "ada" && by.token == 1);
     claims.advance(Some(at(1, 116)));
     assert_eq!(claims.apply(None, renew("ada", 1)), Reply::NotHeld, "a lease that has ended stays ended");
     assert_eq!(claims.apply(None, claim("k", "bo", None)), Reply::Granted(2));

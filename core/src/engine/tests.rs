@@ -197,7 +197,7 @@ fn the_store_of_another_space_is_refused() {
     let [engine, _] = apart(0).engines;
     let (config, identity) = (Config::new(SpaceId([8; 32])), Box::new(Ed25519::from_seed([1; 32])));
     let opened = Engine::open(config, identity, engine.into_store(), [1; 32]);
-    assert_matches!(opened, Err(OpenError::OtherSpace { found }) if found == SpaceId([7; 32]));
+    assert_matches!(opened.err(), Some(OpenError::OtherSpace { found }) if found == SpaceId([7; 32]));
 }
 
 /// Regression: a sync never ended, because each chunk was full before its first row.

@@ -316,7 +316,7 @@ fn wrong_settings_and_the_ticket_of_another_space_are_refused() {
 
     let board = hubs[0].wait(hubs[0].node().create_closed("board")).expect("a space");
     let ticket = hubs[0].wait(board.invite(Role::Admin, PATIENCE)).expect("a ticket");
-    assert_matches!(other.wait(Fleet::add(other.node(), &ticket, none())), Err(Error::Invalid(_)));
+    assert_matches!(other.wait(Fleet::add(other.node(), &ticket, none())).err(), Some(Error::Invalid(_)));
     assert!(!other.has(&board.id()), "the invitation is not used up");
 }
 

@@ -97,6 +97,7 @@ fn webrtc(keys: &Keypair, settings: &Settings) -> Result<Boxed, Failure> {
 
     // QUIC and WebRTC bring different crypto providers, and rustls panics if it must choose. An error means that one is
     // already installed, which is fine.
+    #[expect(deprecated, reason = "libp2p-websocket uses ring too")]
     let _ = rustls::crypto::ring::default_provider().install_default();
     let fresh = || Certificate::generate(&mut rand::rng());
     let certificate = match &settings.webrtc {

@@ -60,7 +60,7 @@ fn damage(path: &Path, key: u8) {
 }
 
 fn assert_refused(path: &Path, why: &str) {
-    assert_matches!(open(path), Err(OpenError::Damaged { .. }), "{why}");
+    assert_matches!(open(path).err(), Some(OpenError::Damaged { .. }), "{why}");
 }
 
 #[test]

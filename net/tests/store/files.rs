@@ -247,7 +247,7 @@ fn a_backend_of_redb_4_opens_writes_and_locks_a_store() {
     };
     let new = open(&path).unwrap();
     let before = contents(&new);
-    assert_matches!(open_old(), Err(OpenError::InUse { .. }));
+    assert_matches!(open_old().err(), Some(OpenError::InUse { .. }));
     new.close().unwrap();
 
     let (old, writer) = open_old().unwrap();

@@ -175,6 +175,6 @@ fn a_damaged_file_is_not_converted_however_large_it_is() {
     bytes[at] ^= 1;
     let disk = TestDisk::new(bytes.clone());
     let options = OpenOptions { verify_bytes: 0, ..OpenOptions::default() };
-    assert_matches!(RedbStore::open_on(disk.clone(), &options), Err(OpenError::Damaged { .. }));
+    assert_matches!(RedbStore::open_on(disk.clone(), &options).err(), Some(OpenError::Damaged { .. }));
     assert!(disk.bytes() == bytes);
 }

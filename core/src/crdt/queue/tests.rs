@@ -129,8 +129,7 @@ fn pushes_under_one_key_are_one_job() {
     assert_eq!(id, push(&mut b, Duration::ZERO));
     meet(&mut a, &mut b);
     assert_eq!((texts(&a).len(), push(&mut a, Duration::ZERO)), (1, id));
-    assert_matches!(a.jobs()[0].stage, Stage::Open(until) if until >= 30_000,
-        "the delay of the first push applies");
+    assert_matches!(a.jobs()[0].stage, Stage::Open(30_000..), "the delay of the first push applies");
 }
 
 #[test]

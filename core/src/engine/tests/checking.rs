@@ -84,5 +84,5 @@ fn a_store_of_a_newer_format_is_refused() {
     let format = (Table::Meta, meta_key::FORMAT.to_vec(), Some(codec::encode(&(STORE_FORMAT + 1))));
     let (config, identity) = (Config::new(SpaceId([7; 32])), Box::new(Ed25519::from_seed([1; 32])));
     let opened = Engine::open(config, identity, changed(format).into_store(), [1; 32]);
-    assert_matches!(opened, Err(OpenError::Newer { known: STORE_FORMAT, .. }));
+    assert_matches!(opened.err(), Some(OpenError::Newer { known: STORE_FORMAT, .. }));
 }

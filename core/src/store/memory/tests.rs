@@ -171,7 +171,7 @@ fn rows_in_any_order_are_found_and_not_stored_as_plain_bytes() {
             let key = Object::new(Kind::LWW_MAP, "m").unwrap().row(&number.to_be_bytes()).unwrap();
             let dot = Dot::new(ReplicaId::from_u128(1), u64::from(number * step % 10_000 + 1));
             let entry = Entry::new(&key, dot, Timestamp(5), Payload::new(vec![7]).unwrap());
-            let value = |value| Some(value).filter(|_| !gone);
+            let value = |value| (!gone).then_some(value);
             let dot = (Table::Dots, dot.to_bytes().to_vec(), value(dot_value(&entry.hash, key.as_bytes())));
             [(Table::Rows, key.as_bytes().to_vec(), value(Entry::encode_row(&[entry]))), dot]
         };

@@ -46,7 +46,7 @@ impl Receipts {
         }
         let receipt = receipt(space, key, &self.owed);
         self.owed.retain(|dot| !heads.contains(dot));
-        self.generation = Some(generation).filter(|_| !self.owed.is_empty());
+        self.generation = (!self.owed.is_empty()).then_some(generation);
         Some(receipt)
     }
 }

@@ -64,8 +64,7 @@ impl Session {
         let Some((key, offer)) = self.key.zip(self.receiver.offer.take()) else { return Ok(()) };
         if must_queue(cx) {
             // The offer is kept only if the other snapshot just waits for the disk.
-            self.receiver.offer =
-                Some(offer).filter(|_| cx.download.as_ref().is_none_or(Download::is_complete));
+            self.receiver.offer = cx.download.as_ref().is_none_or(Download::is_complete).then_some(offer);
             return Ok(());
         }
         let names = self.names.current(cx.space, key);

@@ -1,7 +1,5 @@
 //! Tests that rows keyed by the hash of their payload are sent without that hash, and without the hashes that they mention.
 
-use core::assert_matches;
-
 use super::*;
 use crate::row::{Entry, ReadRows, WriteRows};
 use crate::sync::hashed::{name, restore};
@@ -92,7 +90,7 @@ fn no_hash_travels() {
     assert!(!keys.iter().any(holds));
     assert_eq!(unpacked(&pair, &frame, true).ok().unwrap().0, canonical);
     // Without lookups, the frame carries the mentioned hashes in full. The receiver still computes the row keys.
-    assert_matches!(unpacked(&pair, &frame, false), Err(Unlinked::Row));
+    assert!(matches!(unpacked(&pair, &frame, false), Err(Unlinked::Row)));
     let spelled = packed(&pair, &records, false);
     assert_eq!(unpacked(&pair, &spelled, false).ok().unwrap().0, canonical);
 }
