@@ -43,9 +43,9 @@ fn prepare(target: &Path, compiler: &str, source: &Path, limit: u64) -> Result<(
 
 /// Whether cargo uses this file to remember that a package of this repository is up to date.
 fn is_own_fingerprint(file: &Path) -> bool {
-    let package =
-        file.iter().skip_while(|part| *part != ".fingerprint").nth(1).and_then(|name| name.to_str());
-    package.is_some_and(|name| name.starts_with("rejoin") || name.starts_with("xtask"))
+    let parts: Vec<_> = file.iter().filter_map(|part| part.to_str()).collect();
+    let [.., "build", package, _, "fingerprint", _] = parts[..] else { return false };
+    package.starts_with("rejoin") || package == "xtask"
 }
 
 /// A git command for a scratch repository whose work tree is the current folder. The checkout's own stays untouched.
@@ -90,7 +90,7 @@ mod tests {
     #[test]
     fn dependencies_stay_until_the_compiler_changes_or_the_limit_is_passed() {
         let folder = tempfile::tempdir().unwrap();
-        let built = folder.path().join("debug/.fingerprint/serde-1/lib-serde");
+        let built = folder.path().join("debug/build/serde/1/fingerprint/lib-serde");
         let survives = |compiler, source, limit| {
             files::write(&built, [0; 100]).unwrap();
             prepare(folder.path(), compiler, Path::new(source), limit).unwrap();
