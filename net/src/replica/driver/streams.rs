@@ -228,7 +228,13 @@ impl Streams {
         self.syncs.finish(session, &Err(why.into()));
         self.finish_later(link.close(self.context.patience));
         if self.with(peer).next().is_none() {
-            self.shared.state().peers.on_parted(peer, why);
+            let mut state = self.shared.state();
+            state.peers.on_parted(peer, why);
+            // A stream can be read after its peer was evicted, or without any news of its connection.
+            if !state.peers.addresses.contains_key(&peer) {
+                state.waiting.forget(&peer);
+            }
+            drop(state);
             self.contacts.on_end(&peer);
             self.shared.tell(News::Peers);
         }
