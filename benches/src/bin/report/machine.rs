@@ -41,9 +41,10 @@ fn output(program: &str, words: &[&str]) -> String {
     output.map(|output| String::from_utf8_lossy(&output.stdout).trim().to_owned()).unwrap_or_default()
 }
 
+/// The newest, if the lock file has several.
 fn version(package: &str) -> &'static str {
     let start = format!("name = \"{package}\"\nversion = \"");
-    LOCK.split_once(&start).and_then(|(_, rest)| rest.split('"').next()).unwrap_or("?")
+    LOCK.rsplit_once(&start).and_then(|(_, rest)| rest.split('"').next()).unwrap_or("?")
 }
 
 fn loro() -> &'static str {
