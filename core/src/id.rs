@@ -81,10 +81,6 @@ pub(crate) fn hash_written(domain: &[u8], room: usize, write: impl FnOnce(&mut V
     let mut whole = Vec::with_capacity(1 + domain.len() + room);
     write_domain(domain, &mut whole);
     write(&mut whole);
-    #[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
-    if let Some(hash) = crate::lanes::hash_chunks(&whole) {
-        return hash;
-    }
     *blake3::hash(&whole).as_bytes()
 }
 

@@ -1,4 +1,4 @@
-//! BLAKE3 in eight lanes with AVX2: of many short messages, or of the chunks of one. This module has the only `unsafe` code of rejoin.
+//! BLAKE3 in eight lanes with AVX2: of many short messages, or of the chunks of long ones. This module has the only `unsafe` code of rejoin.
 //!
 //! One compression is a chain of dependent steps, so the processor mostly waits. Here each step runs on eight blocks.
 //! The `blake3` crate does that only for whole chunks, and only for 2, 4, 8 or 16 of them.
@@ -12,16 +12,15 @@ use core::arch::x86_64::{
     _mm256_unpackhi_epi32, _mm256_unpackhi_epi64, _mm256_unpacklo_epi32, _mm256_unpacklo_epi64,
     _mm256_xor_si256 as xor,
 };
+use core::array::from_fn;
 use core::hint::black_box;
 
 use blake3::CHUNK_LEN;
-use blake3::hazmat::{ChainingValue, Mode, merge_subtrees_non_root, merge_subtrees_root};
 
 cpufeatures::new!(avx2, "avx2");
 
 const LANES: usize = 8;
 const BLOCK: usize = blake3::BLOCK_LEN;
-const CHUNK_BLOCKS: usize = CHUNK_LEN / BLOCK;
 
 const IV: [u32; 8] =
     [0x6a09_e667, 0xbb67_ae85, 0x3c6e_f372, 0xa54f_f53a, 0x510e_527f, 0x9b05_688c, 0x1f83_d9ab, 0x5be0_cd19];
@@ -43,6 +42,7 @@ const ROTATIONS: [[u32; 4]; 2] = [
 ];
 const CHUNK_START: u32 = 1;
 const CHUNK_END: u32 = 2;
+const PARENT: u32 = 4;
 const ROOT: u32 = 8;
 
 /// Eight words, each for all lanes.
@@ -137,52 +137,95 @@ impl Lane {
     }
 }
 
-/// Hashes a message of five to eight chunks, with a lane for each. Returns `None` for other lengths, or without AVX2.
+/// Hashes messages of any length together. Returns `None` without AVX2, or if their chunks are too few to fill the lanes.
 #[allow(unsafe_code, reason = "safe code cannot choose instructions at run time")]
-#[inline]
-pub(crate) fn hash_chunks(message: &[u8]) -> Option<[u8; 32]> {
-    let fills_lanes = (LANES / 2 + 1..=LANES).contains(&message.len().div_ceil(CHUNK_LEN));
-    // SAFETY: `chunks_in_lanes` is a safe function that only requires AVX2, and `avx2::get` has just confirmed it.
-    (fills_lanes && avx2::get()).then(|| unsafe { chunks_in_lanes(message) })
+pub(crate) fn hash_trees(messages: &[Vec<u8>]) -> Option<Vec<[u8; 32]>> {
+    let fills_lanes = messages.iter().map(Vec::len).sum::<usize>() > LANES / 2 * CHUNK_LEN;
+    // SAFETY: `trees_in_lanes` is a safe function that only requires AVX2, and `avx2::get` has just confirmed it.
+    (fills_lanes && avx2::get()).then(|| unsafe { trees_in_lanes(messages) })
 }
 
+/// A node in the tree of a message: a chunk, or a parent of two chaining values.
+struct Node<'a> {
+    bytes: &'a [u8],
+    chunk: usize,
+    /// The flags of its first block, and of its last.
+    flags: [u32; 2],
+}
+
+/// Hashes all chunks, and then the parents of all messages, level by level.
 #[target_feature(enable = "avx2")]
-fn chunks_in_lanes(message: &[u8]) -> [u8; 32] {
-    let ((whole, rest), mut padded) = (message.as_chunks(), [0; BLOCK]);
-    padded[..rest.len()].copy_from_slice(rest);
-    let last = (message.len() - 1) / BLOCK;
-    let (mut state, mut at_last) = ([all(0); 8], [all(0); 8]);
-    for step in 0..CHUNK_BLOCKS {
-        // A lane that has passed the end of the message repeats `padded`. Its result is not used.
-        state = compress(state, |chunk| {
-            let at = chunk * CHUNK_BLOCKS + step;
-            let (bytes, length) = whole.get(at).map_or((&padded, rest.len()), |bytes| (bytes, BLOCK));
-            let is_end = step == CHUNK_BLOCKS - 1 || at == last;
-            Block {
-                bytes,
-                length,
-                chunk,
-                flags: u32::from(step == 0) * CHUNK_START + u32::from(is_end) * CHUNK_END,
+fn trees_in_lanes(messages: &[Vec<u8>]) -> Vec<[u8; 32]> {
+    let mut widths: Vec<usize> = messages.iter().map(|all| all.len().div_ceil(CHUNK_LEN).max(1)).collect();
+    let mut chunks = Vec::with_capacity(widths.iter().sum());
+    for (message, width) in messages.iter().zip(&widths) {
+        chunks.extend((0..*width).map(|chunk| Node {
+            bytes: &message[chunk * CHUNK_LEN..message.len().min((chunk + 1) * CHUNK_LEN)],
+            chunk,
+            flags: [CHUNK_START, CHUNK_END | root_if(*width == 1)],
+        }));
+    }
+    let mut level = hash_nodes(&chunks);
+    while level.len() > messages.len() {
+        let (mut parents, mut rest) = (Vec::with_capacity(level.len() / 2), level.as_slice());
+        for width in &widths {
+            let pairs = rest.split_off(..*width).unwrap_or_default().as_chunks::<2>().0;
+            let flags = [PARENT, root_if(*width == 2)];
+            parents.extend(pairs.iter().map(|pair| Node { bytes: pair.as_flattened(), chunk: 0, flags }));
+        }
+        let (mut parents, mut rest) = (hash_nodes(&parents).into_iter(), level.as_slice());
+        let mut above = Vec::with_capacity(level.len());
+        for width in &mut widths {
+            above.extend(parents.by_ref().take(*width / 2));
+            // A value without a partner moves up unchanged.
+            above.extend(rest.split_off(..*width).unwrap_or_default().as_chunks::<2>().1);
+            *width = width.div_ceil(2);
+        }
+        level = above;
+    }
+    level
+}
+
+const fn root_if(is_root: bool) -> u32 {
+    if is_root { ROOT } else { 0 }
+}
+
+/// The chaining value of each node. Nodes of similar length share the lanes, because all wait for the longest.
+#[target_feature(enable = "avx2")]
+fn hash_nodes(nodes: &[Node<'_>]) -> Vec<[u8; 32]> {
+    let is_long = |number: &usize| nodes[*number].bytes.len() > CHUNK_LEN / 2;
+    let short = (0..nodes.len()).filter(|number| !is_long(number));
+    let order: Vec<usize> = (0..nodes.len()).filter(is_long).chain(short).collect();
+    let mut values = alloc::vec![[0; 32]; nodes.len()];
+    for group in order.chunks(LANES) {
+        // Spare lanes repeat the first node.
+        let lanes: [&Node<'_>; LANES] = from_fn(|lane| &nodes[*group.get(lane).unwrap_or(&group[0])]);
+        let lasts = lanes.map(|node| node.bytes.len().saturating_sub(1) / BLOCK);
+        let mut ends = [[0; BLOCK]; LANES];
+        for ((end, node), last) in ends.iter_mut().zip(lanes).zip(lasts) {
+            end[..node.bytes.len() - last * BLOCK].copy_from_slice(&node.bytes[last * BLOCK..]);
+        }
+        let mut state = [all(0); 8];
+        for step in 0..=lasts.into_iter().max().unwrap_or(0) {
+            // A lane that has passed its last block repeats it. That result is not used.
+            state = compress(state, |lane| {
+                let Node { bytes, chunk, flags: [first, last] } = *lanes[lane];
+                let flags = u32::from(step == 0) * first;
+                match bytes.as_chunks().0.get(step).filter(|_| step < lasts[lane]) {
+                    Some(bytes) => Block { bytes, length: BLOCK, chunk, flags },
+                    None => {
+                        let length = bytes.len() - lasts[lane] * BLOCK;
+                        Block { bytes: &ends[lane], length, chunk, flags: flags | last }
+                    }
+                }
+            });
+            if lasts.contains(&step) {
+                let done = group.iter().zip(transpose(state)).zip(lasts).filter(|(_, last)| *last == step);
+                done.for_each(|((number, words), _)| values[*number] = store(words));
             }
-        });
-        if step == last % CHUNK_BLOCKS {
-            at_last = state;
         }
     }
-    let (mut chunks, last) = (transpose(state), last / CHUNK_BLOCKS);
-    chunks[last] = transpose(at_last)[last];
-    let values = chunks.map(|words| store(words));
-    let (left, right) = values[..=last].split_at(LANES / 2);
-    merge_subtrees_root(&subtree(left), &subtree(right), Mode::Hash).into()
-}
-
-/// The chaining value over those of some chunks. The left side of a parent has the largest power of two that leaves a rest.
-fn subtree(chunks: &[ChainingValue]) -> ChainingValue {
-    if let [only] = chunks {
-        return *only;
-    }
-    let (left, right) = chunks.split_at(chunks.len().next_power_of_two() / 2);
-    merge_subtrees_non_root(&subtree(left), &subtree(right), Mode::Hash)
+    values
 }
 
 /// Hashes the next block of each lane. Takes and returns the chaining values.
@@ -196,7 +239,7 @@ fn compress<'a>(state: Words, block_of: impl Fn(usize) -> Block<'a>) -> Words {
         let block = block_of(at);
         let bytes = block.bytes.as_chunks().0;
         (halves[0][at], halves[1][at]) = (load(&bytes[0]), load(&bytes[1]));
-        (is_later[at], flags[at]) = (!block.flags & CHUNK_START, block.flags);
+        (is_later[at], flags[at]) = (u32::from(block.flags & (CHUNK_START | PARENT) == 0), block.flags);
         (chunks[at], lengths[at]) = (word(block.chunk), word(block.length));
     }
     let message = [transpose(halves[0]), transpose(halves[1])];
@@ -323,19 +366,32 @@ mod tests {
         assert!(agrees_with_the_crate(lengths.clone().chain(lengths.rev())));
     }
 
+    fn trees_agree_with_the_crate(lengths: &[usize]) -> bool {
+        let mut bytes = alloc::vec![0; lengths.iter().sum()];
+        blake3::Hasher::new().finalize_xof().fill(&mut bytes);
+        let mut rest = bytes.as_slice();
+        let messages: Vec<_> =
+            lengths.iter().map(|length| rest.split_off(..*length).unwrap().to_vec()).collect();
+        let wanted = messages.iter().map(|message| blake3::hash(message).into());
+        hash_trees(&messages) == (bytes.len() > 4 * CHUNK_LEN && avx2::get()).then(|| wanted.collect())
+    }
+
     #[test]
     fn every_length_of_several_chunks_has_the_hash_of_the_crate() {
-        let mut bytes = [0; 8 * CHUNK_LEN + 2];
-        blake3::Hasher::new().finalize_xof().fill(&mut bytes);
-        for length in (4 * CHUNK_LEN..=bytes.len()).step_by(if cfg!(miri) { 511 } else { 1 }) {
-            let (message, is_taken) = (&bytes[..length], (4097..=8192).contains(&length) && avx2::get());
-            assert_eq!(hash_chunks(message), is_taken.then(|| blake3::hash(message).into()), "{length}");
+        for length in (0..=9 * CHUNK_LEN + 1).step_by(if cfg!(miri) { 1023 } else { 1 }) {
+            assert!(trees_agree_with_the_crate(&[length]), "{length}");
+            assert!(trees_agree_with_the_crate(&[5 * CHUNK_LEN, length]), "{length} beside another");
         }
     }
 
     properties! {
         fn mixed_lengths_have_the_hashes_of_the_crate(lengths: Vec<u16>) -> bool {
             agrees_with_the_crate(lengths.into_iter().map(|length| usize::from(length % 1200)))
+        }
+
+        fn mixed_trees_have_the_hashes_of_the_crate(lengths: Vec<(u16, u8)>) -> bool {
+            let lengths = lengths.iter().take(20).map(|(length, shift)| usize::from(length >> (shift % 12)));
+            trees_agree_with_the_crate(&lengths.collect::<Vec<_>>())
         }
     }
 }

@@ -16,7 +16,7 @@
 
 use alloc::vec::Vec;
 
-use crate::id::{Chain, ContentHash, ReplicaId, Root, domain, hash, hash_written};
+use crate::id::{Chain, ContentHash, ReplicaId, Root, domain, hash, hash_written, write_domain};
 
 /// Most live dots in a leaf.
 pub(crate) const LEAF_DOTS: usize = 256;
@@ -62,14 +62,37 @@ fn live_node(bits: u32, dots: &[(u64, ContentHash)]) -> [u8; 32] {
 
 /// The hash of a leaf. The dots must be sorted by seq.
 pub(crate) fn live_leaf(dots: &[(u64, ContentHash)]) -> [u8; 32] {
-    hash_written(domain::TREE, 1 + dots.len() * DOT_BYTES, |bytes| {
+    let mut leaves = Leaves::default();
+    leaves.push(dots);
+    leaves.hashes()[0]
+}
+
+/// Leaves that are hashed together, which is faster than hashing each.
+#[derive(Default)]
+pub(crate) struct Leaves(Vec<Vec<u8>>);
+
+impl Leaves {
+    /// Adds a leaf. The dots must be sorted by seq.
+    pub(crate) fn push(&mut self, dots: &[(u64, ContentHash)]) {
+        let mut bytes = Vec::with_capacity(domain::TREE.len() + 2 + dots.len() * DOT_BYTES);
+        write_domain(domain::TREE, &mut bytes);
         let start = bytes.len() + 1;
         bytes.resize(start + dots.len() * DOT_BYTES, 0);
         for (place, (seq, content)) in bytes[start..].as_chunks_mut::<DOT_BYTES>().0.iter_mut().zip(dots) {
             place[..8].copy_from_slice(&seq.to_le_bytes());
             place[8..].copy_from_slice(&content.0);
         }
-    })
+        self.0.push(bytes);
+    }
+
+    /// The hash of each leaf, in order.
+    pub(crate) fn hashes(self) -> Vec<[u8; 32]> {
+        #[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
+        if let Some(hashes) = crate::lanes::hash_trees(&self.0) {
+            return hashes;
+        }
+        self.0.iter().map(|bytes| blake3::hash(bytes).into()).collect()
+    }
 }
 
 /// The hash of an inner node, from its non-empty children sorted by index.

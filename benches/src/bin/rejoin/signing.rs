@@ -4,10 +4,9 @@ use std::hint::black_box;
 
 use rejoin_benches::closed::secret;
 use rejoin_benches::measure::{Measures, cpu};
-use rejoin_core::id::ContentHash;
 use rejoin_core::identity::{Ed25519, Identity as _, SignedHash};
 use rejoin_core::row::{Entry, Kind, Object, Payload};
-use rejoin_core::{Dot, ReplicaId, Timestamp, tree};
+use rejoin_core::{Dot, ReplicaId, Timestamp};
 
 /// Measures signatures and hashes, in microseconds.
 pub(crate) fn signing() -> Measures {
@@ -42,13 +41,15 @@ pub(crate) fn signing() -> Measures {
         .with("batch us", batch() * 1e6)
 }
 
-/// The seconds to hash a full leaf of the tree.
+/// The seconds to hash the bytes of a full leaf of the tree, at the speed that BLAKE3 reaches on a long input.
 fn leaf() -> f64 {
-    const TIMES: u32 = 2000;
-    let dots: Vec<_> = (0..=255).map(|seq| (u64::from(seq), ContentHash([seq; 16]))).collect();
-    let ((), seconds) =
-        cpu(|| (0..TIMES).for_each(|_| _ = black_box(tree::live_root(255, black_box(&dots)))));
-    seconds / f64::from(TIMES)
+    const TIMES: u32 = 100;
+    const LEAVES: u32 = 32;
+    /// Each of 256 dots has a seq and a content hash.
+    const LEAF_BYTES: usize = 256 * (8 + 16);
+    let bytes = vec![7; LEAVES as usize * LEAF_BYTES];
+    let ((), seconds) = cpu(|| (0..TIMES).for_each(|_| _ = black_box(blake3::hash(black_box(&bytes)))));
+    seconds / f64::from(TIMES * LEAVES)
 }
 
 fn signed(id: u64) -> SignedHash {

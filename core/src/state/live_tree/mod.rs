@@ -26,7 +26,7 @@ use crate::gather::gather;
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::store::format::{damaged, malformed, try_scan};
 use crate::store::{Store, StoreError, Table};
-use crate::tree::{self, RADIX_BITS};
+use crate::tree::{self, Leaves, RADIX_BITS};
 
 pub(crate) use audit::live_from_scratch;
 pub(crate) use range::Range;
@@ -64,6 +64,13 @@ impl LiveNode {
         let count = number::take(&mut value).map_err(damaged)?;
         Ok(Self { count, hash: value.try_into().map_err(|_| malformed())? })
     }
+}
+
+/// A node before its update, with the stale blocks of its range.
+struct Kept<'a> {
+    range: Range,
+    node: Option<LiveNode>,
+    blocks: &'a [u64],
 }
 
 type Block = (ReplicaId, u64);
@@ -216,7 +223,8 @@ impl LiveTree {
         if blocks.last() == Some(&LAST_BLOCK) {
             self.forget_above(store, &top)?;
         }
-        let node = self.refresh(store, top, self.node(store, &top)?, &blocks, false)?;
+        let kept = Kept { range: top, node: self.node(store, &top)?, blocks: &blocks };
+        let node = self.refresh(store, &[kept], false)?[0];
         for block in blocks {
             self.stale.remove(&(*replica, block));
             self.toggle_mismarked((*replica, block));
@@ -302,34 +310,39 @@ impl LiveTree {
         Ok(children)
     }
 
-    /// Updates the `kept` node of a range, given its stale blocks. If the parent was an `inner` node, a missing node has no live dots.
+    /// Updates sibling nodes, and hashes their leaves together. If the parent was an `inner` node, a missing node has no live dots.
     fn refresh<S: Store>(
         &mut self,
         store: &S,
-        range: Range,
-        kept: Option<LiveNode>,
-        blocks: &[u64],
+        siblings: &[Kept<'_>],
         inner: bool,
-    ) -> Result<Option<LiveNode>, StoreError> {
-        if blocks.is_empty() && (kept.is_some() || inner) {
-            return Ok(kept);
-        }
-        let was_inner = kept.is_some_and(|node| !self.is_leaf(&node));
-        let node = if was_inner {
-            self.refresh_inner(store, range, blocks, true)?
-        } else {
-            match scan_live(store, &range, u64::MAX, self.leaf_dots)? {
-                Live::All(dots) => {
-                    self.forget_former_tops(store, &range)?;
-                    leaf(&dots)
+    ) -> Result<Vec<Option<LiveNode>>, StoreError> {
+        let (mut nodes, mut leaves, mut unhashed) =
+            (Vec::with_capacity(siblings.len()), Leaves::default(), Vec::new());
+        for Kept { range, node, blocks } in siblings {
+            let node = if blocks.is_empty() && (node.is_some() || inner) {
+                *node
+            } else if node.is_some_and(|node| !self.is_leaf(&node)) {
+                self.refresh_inner(store, *range, blocks, true)?
+            } else if let Live::All(dots) = scan_live(store, range, u64::MAX, self.leaf_dots)? {
+                self.forget_former_tops(store, range)?;
+                if !dots.is_empty() {
+                    leaves.push(&dots);
+                    unhashed.push((nodes.len(), dots.len() as u64));
                 }
-                Live::More => self.refresh_inner(store, range, blocks, false)?,
-            }
-        };
-        if node != kept {
-            self.unsaved.insert(range, node);
+                None
+            } else {
+                self.refresh_inner(store, *range, blocks, false)?
+            };
+            nodes.push(node);
         }
-        Ok(node)
+        for ((at, count), hash) in unhashed.into_iter().zip(leaves.hashes()) {
+            nodes[at] = Some(LiveNode { count, hash });
+        }
+        for (kept, node) in siblings.iter().zip(&nodes).filter(|(kept, node)| kept.node != **node) {
+            self.unsaved.insert(kept.range, *node);
+        }
+        Ok(nodes)
     }
 
     fn refresh_inner<S: Store>(
@@ -339,11 +352,11 @@ impl LiveTree {
         blocks: &[u64],
         was_inner: bool,
     ) -> Result<Option<LiveNode>, StoreError> {
-        let mut children = Vec::with_capacity(1 << RADIX_BITS);
-        for ((index, child), kept) in range.children().zip(self.child_nodes(store, range)?) {
-            let node = self.refresh(store, child, kept, child.within(blocks), was_inner)?;
-            children.extend(node.map(|node| (index, node)));
-        }
+        let kept = range.children().zip(self.child_nodes(store, range)?);
+        let kept: Vec<_> =
+            kept.map(|((_, range), node)| Kept { range, node, blocks: range.within(blocks) }).collect();
+        let nodes = (0..).zip(self.refresh(store, &kept, was_inner)?);
+        let children: Vec<_> = nodes.filter_map(|(index, node)| Some((index, node?))).collect();
         let count = children.iter().map(|(_, node)| node.count).sum();
         let hash = tree::live_inner(children.iter().map(|(index, node)| (*index, node.hash)));
         let node = LiveNode { count, hash };
