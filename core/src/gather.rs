@@ -20,6 +20,12 @@ pub(crate) fn gather_sorted<C: Default + Extend<T> + FromIterator<T>, T>(
     if cfg!(target_family = "wasm") { gather(items) } else { C::from_iter(items.collect::<Vec<T>>()) }
 }
 
+/// Loads what `read` reads into the processor's cache. The loop is short, so the loads of many items overlap.
+#[inline]
+pub(crate) fn prefetch<T>(items: &[T], read: impl Fn(&T) -> u32) {
+    core::hint::black_box(items.iter().fold(0, |all, item| all ^ read(item)));
+}
+
 /// Adds an item that is built in its place. `Vec::push` builds a large item on the stack, and then calls `memcpy`.
 #[inline]
 pub(crate) fn push_with<T>(items: &mut Vec<T>, build: impl FnOnce() -> T) -> &mut T {

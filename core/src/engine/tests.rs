@@ -177,6 +177,23 @@ fn two_engines_meet_and_agree() {
     }
 }
 
+/// A receiver looks for the first killed dot in the row of a delta's only put, where it usually is.
+#[test]
+fn a_delta_with_one_put_also_kills_in_other_rows() {
+    let key = |row: u8| Object::new(Kind(200), "t").unwrap().row(&[row]).unwrap();
+    for (removed, put) in [(0, 1), (1, 0), (0, 3), (3, 0), (0, 9)] {
+        let mut pair = apart(1 << 20);
+        pair.meet(1, |_, _| {});
+        let change = |tx: &mut Transaction<'_, MemoryStore>| {
+            tx.remove(key(removed)).and_then(|()| tx.put(key(put), Payload::new(*b"b").unwrap()))
+        };
+        pair.engines[0].write(NOW, change).unwrap();
+        pair.meet(2, |_, _| {});
+        pair.check_same();
+        assert!(values(&pair.engines[1], removed).is_empty() && values(&pair.engines[1], put) == [b"b"]);
+    }
+}
+
 #[test]
 fn a_write_is_reported_as_saved_once_and_only_after_its_commit() {
     let mut pair = apart(1 << 20);

@@ -304,6 +304,8 @@ impl<S: Store> Space<S> {
         let mut killed = self.permissions.killed();
         self.with_rows(killed.as_mut(), |rows| {
             if is_valid {
+                rows.replaced =
+                    delta.puts.first().filter(|_| delta.puts.len() == 1).map(|put| put.key.clone());
                 return merge::apply(rows, &delta);
             }
             delta
@@ -345,7 +347,7 @@ impl<S: Store> Space<S> {
         rule: impl FnOnce(&mut MergeTarget<'_, S>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let Self { overlay, heads, forks, .. } = self;
-        let mut target = MergeTarget { overlay, heads, forks, killed, changed: Vec::new() };
+        let mut target = MergeTarget { overlay, heads, forks, killed, replaced: None, changed: Vec::new() };
         let result = rule(&mut target)?;
         let rows = &target.overlay.changes().rows;
         self.stats.concurrent_rows +=
@@ -360,6 +362,8 @@ pub(crate) struct MergeTarget<'a, S> {
     heads: &'a Heads,
     forks: &'a mut ForkLosses,
     killed: Option<&'a mut Killed>,
+    /// The row of a delta's only put. The delta's first kill is usually the entry that the put replaces.
+    replaced: Option<RowKey>,
     /// The numbers of the changed rows, with repetitions.
     changed: Vec<u32>,
 }
@@ -393,7 +397,11 @@ impl<S: Store> Holder for MergeTarget<'_, S> {
     }
 
     fn lose(&mut self, dot: &Dot, how: Loss) -> Result<(), StoreError> {
-        let Some((row, entry)) = self.overlay.remove_dot(dot)? else { return Ok(()) };
+        let removed = match self.replaced.take() {
+            Some(likely) => self.overlay.remove_dot_near(dot, &likely)?,
+            None => self.overlay.remove_dot(dot)?,
+        };
+        let Some((row, entry)) = removed else { return Ok(()) };
         self.changed.push(row);
         let key = self.overlay.changes().rows.key(row).clone();
         if self.forks.suspects.contains(&dot.replica) || self.heads.is_forked(&dot.replica) {

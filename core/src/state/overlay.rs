@@ -446,12 +446,31 @@ impl<S: Store> Overlay<S> {
     pub(crate) fn remove_dot(&mut self, dot: &Dot) -> Result<Option<(u32, Entry)>, StoreError> {
         let Some((_, key)) = self.location(dot)? else { return Ok(None) };
         let number = self.load_hashed(&key)?;
+        Ok(self.remove_from(number, dot))
+    }
+
+    /// Like [`Overlay::remove_dot`]. It saves the lookup of the dot if the row `likely` holds it.
+    pub(crate) fn remove_dot_near(
+        &mut self,
+        dot: &Dot,
+        likely: &RowKey,
+    ) -> Result<Option<(u32, Entry)>, StoreError> {
+        let rows = self.open.rows.len();
+        let number = self.load_hashed(likely)?;
+        if self.live(number).iter().any(|entry| entry.dot == *dot) {
+            return Ok(self.remove_from(number, dot));
+        }
+        self.unload(rows);
+        self.remove_dot(dot)
+    }
+
+    fn remove_from(&mut self, number: u32, dot: &Dot) -> Option<(u32, Entry)> {
         let live = self.live(number);
         let removed = live.iter().find(|entry| entry.dot == *dot).cloned();
         let rest: Vec<Entry> = live.iter().filter(|entry| entry.dot != *dot).cloned().collect();
         self.kill_dot(*dot);
         self.set_row(number, rest.into(), false);
-        Ok(removed.map(|entry| (number, entry)))
+        removed.map(|entry| (number, entry))
     }
 
     /// A pending dot is in no store, so it needs no deletion.

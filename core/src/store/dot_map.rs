@@ -6,6 +6,7 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
+use crate::gather::prefetch;
 use crate::id::{Dot, ReplicaId};
 
 /// Most dots in a block. Tests use small blocks, so that they split and empty often.
@@ -95,6 +96,17 @@ impl DotMap {
         let blocks = self.blocks_of(&dot.replica);
         let block = &blocks[block_of(blocks, dot.seq)?];
         block.find(dot.seq).map(|at| block.cells[at].1)
+    }
+
+    /// Loads the cells that [`DotMap::get`] reads first into the processor's cache.
+    pub(crate) fn prefetch(&self, dots: &[Dot]) {
+        let cells = dots.iter().filter_map(|dot| {
+            let blocks = self.blocks_of(&dot.replica);
+            let Block { bound, cells } = &blocks[block_of(blocks, dot.seq)?];
+            let last = cells.last()?;
+            Some([cells.get(lower(dot.seq - bound) as usize).unwrap_or(last), last])
+        });
+        prefetch(&cells.collect::<Vec<_>>(), |[near, last]| near.0 ^ last.0);
     }
 
     /// Returns the number that the dot had before.

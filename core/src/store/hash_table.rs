@@ -5,9 +5,9 @@
 
 use alloc::vec;
 use alloc::vec::Vec;
-use core::hint::black_box;
 
 use crate::codec::fingerprint;
+use crate::gather::prefetch;
 use crate::store::order::KeyOf;
 
 /// Most cells that a search reads. Tests use few, so that tables overflow often.
@@ -73,9 +73,7 @@ impl HashTable {
     /// Loads the homes of keys into the processor's cache. These loads overlap, whereas each insertion would wait for its own.
     pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
         let homes: Vec<usize> = keys.map(|key| self.home(hash(key))).collect();
-        black_box(
-            homes.iter().fold(0, |all, home| all ^ self.cells[*home].hash ^ u32::from(self.tags[*home])),
-        );
+        prefetch(&homes, |home| self.cells[*home].hash ^ u32::from(self.tags[*home]));
     }
 
     #[inline]

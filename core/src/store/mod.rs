@@ -181,6 +181,9 @@ pub trait Store {
         scan_hashes(self, first, last, most)
     }
 
+    /// Announces reads of these dots and of their rows, so that a store can load them together. By default it does nothing.
+    fn prefetch(&self, _dots: &[Dot]) {}
+
     /// The number of live entries, if this store is in memory. It must not need a scan.
     fn entries_in_memory(&self) -> Option<u64> {
         None

@@ -28,6 +28,9 @@ use crate::sync::hashed;
 use crate::sync::message::{Deltas, Gossiped, Intro, Key, Name, Previous, Run, Tag};
 use crate::sync::table::{Killed, Mentions, Row, WireDelta, WireDeps, WirePut};
 
+/// Most dots of a frame that are prefetched. The rows of more would not stay in the processor's cache.
+const PREFETCHED: usize = 1024;
+
 /// A frame that no honest replica sends.
 pub(crate) struct Nonsense;
 
@@ -156,6 +159,7 @@ impl<'a, S: Store> Linker<'a, S> {
         for (index, delta) in frame.deltas.iter().enumerate() {
             *last_of_run.get_mut(delta.run as usize).ok_or(Nonsense)? = index;
         }
+        self.prefetch_killed(frame, &names);
         let mut received = Vec::with_capacity(frame.deltas.len());
         for (index, wire) in frame.deltas.iter().enumerate() {
             let run = &frame.runs[wire.run as usize];
@@ -182,6 +186,19 @@ impl<'a, S: Store> Linker<'a, S> {
             received.push(link);
         }
         Ok(received)
+    }
+
+    /// Announces the dots that a frame kills to the store. They are scattered, and both linking and applying read their rows.
+    fn prefetch_killed(&self, frame: &Deltas, names: &[Named]) {
+        // A page saves the code instead.
+        if cfg!(target_family = "wasm") {
+            return;
+        }
+        let kills = frame.deltas.iter().flat_map(|delta| &delta.kills);
+        let dots = kills.filter_map(|(name, runs)| Some((names.get(*name as usize)?.0, runs)));
+        let dots =
+            dots.flat_map(|(replica, runs)| runs.iter().map(move |(first, _)| Dot::new(replica, first)));
+        self.space.overlay.store().prefetch(&dots.take(PREFETCHED).collect::<Vec<_>>());
     }
 
     /// Rebuilds the next delta of an author, and extends the author's chain.

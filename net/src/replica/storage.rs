@@ -222,6 +222,14 @@ impl Store for Storage {
         }
     }
 
+    fn prefetch(&self, dots: &[Dot]) {
+        match self {
+            #[cfg(not(target_family = "wasm"))]
+            Self::Disk(_) => {}
+            Self::Memory(store) => store.prefetch(dots),
+        }
+    }
+
     fn entries_in_memory(&self) -> Option<u64> {
         match self {
             #[cfg(not(target_family = "wasm"))]

@@ -446,6 +446,14 @@ impl Store for MemoryStore {
         Ok(hashes)
     }
 
+    /// Each step needs the result of the step before it. So one step runs for all dots, and their cache misses overlap.
+    fn prefetch(&self, dots: &[Dot]) {
+        self.dots.prefetch(dots);
+        let numbers: Vec<u32> = dots.iter().filter_map(|dot| self.dots.get(dot)).collect();
+        self.records.prefetch(&numbers);
+        self.rows.prefetch(numbers.iter().map(|number| self.key(*number)));
+    }
+
     fn entries_in_memory(&self) -> Option<u64> {
         Some((self.dots.len() + self.plain[Table::Dots as usize].len()) as u64)
     }

@@ -16,12 +16,14 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 
 use crate::codec::number;
+use crate::gather::prefetch;
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::stored::{StoredEntry, take_array, take_sized};
 use crate::row::{DeltaStart, take_put};
 
 /// Records in one allocation. Growth then copies little, and leaves little room unused.
 const SHELF: usize = 256;
+const CACHE_LINE: usize = 64;
 const INTACT: &str = "a record is as this module wrote it";
 /// The hash of a record whose entries carry their own hashes.
 const INSIDE: ContentHash = ContentHash([0; 16]);
@@ -109,6 +111,16 @@ impl Records {
             }
         };
         take_sized(&mut rest).expect(INTACT)
+    }
+
+    /// Loads these records and the start of their rows into the processor's cache.
+    pub(super) fn prefetch(&self, numbers: &[u32]) {
+        prefetch(numbers, |number| self.get(*number).hash.0[0].into());
+        let rows = numbers.iter().map(|number| match &self.get(*number).body {
+            Body::Own(bytes) => &**bytes,
+            Body::Shared { delta, at } => &self.delta(*delta).value[*at as usize..],
+        });
+        prefetch(&rows.collect::<Vec<_>>(), |row| (row[0] ^ row[CACHE_LINE.min(row.len() - 1)]).into());
     }
 
     pub(super) fn entries<'a>(&'a self, record: &'a Record) -> impl Iterator<Item = StoredEntry<'a>> + Clone {

@@ -139,6 +139,9 @@ properties! {
             let changes: BTreeMap<_, _> = acts.iter().map(change).map(|(t, k, v)| ((t, k), v)).collect();
             let changes: Vec<Change> = changes.into_iter().map(|((t, k), v)| (t, k, v)).collect();
             store.apply(&Commit::new(0, changes.clone())).unwrap();
+            // A frame may name any dot: live, dead or unknown.
+            let dots = changes.iter().filter_map(|(_, key, _)| Dot::from_bytes(key)).collect::<Vec<_>>();
+            store.prefetch(&dots);
             changes.into_iter().all(|change| {
                 let key = change.1.clone();
                 apply_to(&mut model, change);
