@@ -10,6 +10,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use redb::{BackendError, StorageBackend};
 
 use super::checksums::Checksums;
+use super::holes::Holes;
 use super::place::DirLock;
 
 /// The first bytes of every redb file.
@@ -26,6 +27,7 @@ pub(super) struct Disk {
     backend: RwLock<Option<Box<dyn StorageBackend>>>,
     skips_syncs: AtomicBool,
     written_end: AtomicU64,
+    holes: Holes,
     directory: Mutex<Option<Arc<DirLock>>>,
     checksums: OnceLock<Checksums>,
 }
@@ -46,9 +48,9 @@ impl Disk {
             Err(BackendError::Unsupported) => true,
             Err(error) => return Err(error.into()),
         };
-        let (skips_syncs, written_end, directory, checksums) = Default::default();
+        let (skips_syncs, written_end, holes, directory, checksums) = Default::default();
         let backend: RwLock<Option<Box<dyn StorageBackend>>> = RwLock::new(Some(Box::new(backend)));
-        let disk = Self { backend, skips_syncs, written_end, directory, checksums };
+        let disk = Self { backend, skips_syncs, written_end, holes, directory, checksums };
         Ok(free.then(|| Arc::new(disk)))
     }
 
@@ -84,9 +86,9 @@ impl Disk {
         let done = match change {
             Change::Write(offset, data) => {
                 self.written_end.fetch_max(offset + data.len() as u64, Ordering::Relaxed);
-                backend.write(*offset, data)
+                self.holes.write(backend, *offset, data)
             }
-            Change::SetLen(len) => backend.set_len(*len),
+            Change::SetLen(len) => self.holes.set_len(backend, *len),
             Change::Sync if self.skips_syncs.load(Ordering::Acquire) => Ok(()),
             Change::Sync => backend.sync_data(),
         };

@@ -29,6 +29,7 @@ mod disk;
 mod error;
 mod fresh;
 mod handle;
+mod holes;
 mod layout;
 mod length;
 mod lineage;
