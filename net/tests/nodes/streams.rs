@@ -7,7 +7,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
 use crate::support::{Node, PATIENCE, Setup, equal, in_sync, online};
-use futures::poll;
+use futures::{FutureExt as _, poll};
 use rejoin_core::crdt::PnCounterView;
 use rejoin_core::engine::WriteError;
 use rejoin_core::feed::Retention;
@@ -259,6 +259,38 @@ async fn a_writer_that_awaited_a_commit_joins_the_next_one() {
     // On a busy machine, other work sometimes ends a delta in between.
     assert!(shared > 10, "{shared} of 20 times the two that came after the first shared a commit");
     node.close().await;
+}
+
+/// Takes steps on one thread. Between two of them, each other ready task runs once.
+async fn take_turns(steps: usize, mut step: impl FnMut() -> bool) -> usize {
+    for taken in 0..steps {
+        if !step() {
+            return taken;
+        }
+        tokio::spawn(async {}).await.expect("it does nothing");
+    }
+    steps
+}
+
+/// Runs on one thread, so that the loop determines the order.
+#[tokio::test]
+async fn a_lone_commit_in_memory_does_not_wait_and_a_burst_still_shares_commits() {
+    let node = Setup::new().start().await;
+    let test = tokio::spawn(async move {
+        let mut prompt = 0;
+        for _ in 0..40 {
+            let mut saved = Box::pin(add_to_keep(&node).saved());
+            prompt += u32::from(take_turns(1000, || saved.as_mut().now_or_never().is_none()).await <= 2);
+        }
+        assert!(prompt >= 20, "{prompt} of 40 lone commits went before other tasks");
+        let before = node.replica.stats().deltas_written;
+        take_turns(200, || add_to_keep(&node).dot.seq > 0).await;
+        node.replica.settled().await.expect("memory works");
+        let deltas = node.replica.stats().deltas_written - before;
+        assert!(deltas < 40, "a burst of 200 writes took {deltas} commits");
+        node.close().await;
+    });
+    test.await.expect("it passes");
 }
 
 /// Regression: the caller waited for the following commit, which never came.

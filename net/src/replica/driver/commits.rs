@@ -18,6 +18,8 @@ use crate::replica::traces::Traces;
 
 /// Rounds of the loop for which a commit in memory lets other work go first.
 const PATIENCE: usize = 64;
+/// After this many commits in a row that no change followed, only one in this many waits for other work.
+const LONE_COMMITS: u32 = 8;
 /// Merging a row takes roughly as long as copying this many.
 const COPIES_PER_MERGED_ROW: u64 = 64;
 
@@ -37,13 +39,15 @@ pub(super) struct Commits {
     pub(super) committer: Committer,
     in_flight: Option<InFlight>,
     traces: Traces,
+    /// The number of commits in a row after which no change was waiting.
+    lone: u32,
     /// In a page: the next commit already holds a large frame.
     pub(super) is_next_full: bool,
 }
 
 impl Commits {
     pub(super) fn new(shared: Arc<Shared>, committer: Committer) -> Self {
-        Self { shared, committer, in_flight: None, traces: Traces::default(), is_next_full: false }
+        Self { shared, committer, in_flight: None, traces: Traces::default(), lone: 0, is_next_full: false }
     }
 
     pub(super) const fn is_busy(&self) -> bool {
@@ -79,7 +83,7 @@ impl Commits {
                 merging(Box::pin(on_copy::commit(self.shared.clone(), committer, commit)))
             }
             Committer::Memory => {
-                InFlight::Memory { outcome: (commit, Ok(Merged::default())), patience: PATIENCE }
+                InFlight::Memory { outcome: (commit, Ok(Merged::default())), patience: self.patience() }
             }
             Committer::Journal(journal) => {
                 if commit.merge.is_none() {
@@ -106,6 +110,12 @@ impl Commits {
             #[cfg(not(target_family = "wasm"))]
             committer => InFlight::Later(Box::pin(committer.commit_on_thread(commit))),
         }
+    }
+
+    /// Waiting gathers a burst into one commit, but it only delays single changes. A page always waits, so that it can draw.
+    const fn patience(&self) -> usize {
+        let waits = self.lone < LONE_COMMITS || self.lone.is_multiple_of(LONE_COMMITS);
+        if waits || cfg!(target_family = "wasm") { PATIENCE } else { 0 }
     }
 
     /// Whether a merge in place would block longer than copying the store.
@@ -171,8 +181,10 @@ impl Commits {
         // A write in between could get the dots of a lost one.
         let answered = match &failed {
             None => {
+                let is_settled = engine.settles_at().is_none();
+                self.lone = if is_settled { self.lone.wrapping_add(1) } else { 0 };
                 // A caller may wait for the next commit although this one held its change, and no next one may come.
-                waiting.on_commit(if engine.settles_at().is_none() { u64::MAX } else { commit.id });
+                waiting.on_commit(if is_settled { u64::MAX } else { commit.id });
                 waiting.on_saved(|dot| engine.is_durable(dot))
             }
             // The engine retries the commit without its merge, so nothing else is lost.
