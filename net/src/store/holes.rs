@@ -84,6 +84,7 @@ mod tests {
             if self.is_full && data.len() as u64 >= BLOCK {
                 return Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into());
             }
+            assert!(offset + data.len() as u64 <= self.len()?, "this write would extend a real file");
             lock(&self.writes).push((offset, data.len()));
             self.bytes.write(offset, data)
         }
