@@ -190,6 +190,7 @@ fn a_delta_with_one_put_also_kills_in_other_rows() {
         pair.engines[0].write(NOW, change).unwrap();
         pair.meet(2, |_, _| {});
         pair.check_same();
+        assert_eq!(pair.engines[1].stats().bulk_committed, 0, "a snapshot has repaired a missed kill");
         assert!(values(&pair.engines[1], removed).is_empty() && values(&pair.engines[1], put) == [b"b"]);
     }
 }
