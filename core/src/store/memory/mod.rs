@@ -1,13 +1,15 @@
 //! A store in memory: for pages, for tests, and for nodes that keep nothing.
 //!
 //! It holds whatever bytes it is given. A well-formed row is one [record](records). A dot that agrees with its row is only
-//! the number of that record. All other keys lie in plain sorted maps.
+//! the number of that record. The log is a [queue](log). All other keys lie in plain sorted maps.
 
+mod log;
 mod records;
 #[cfg(test)]
 mod tests;
 mod transaction;
 
+use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -25,6 +27,7 @@ use crate::store::key_index::{KeyIndex, Vacancy};
 use crate::store::layer::{DEAD, Layer, Row};
 use crate::store::log::StoredDelta;
 use crate::store::{Changes, Commit, Merged, Store, StoreError, Table, Visit, scan_hashes};
+use log::Log;
 use records::{Record, Records};
 use transaction::Transaction;
 
@@ -39,10 +42,9 @@ pub struct MemoryStore {
     rows: KeyIndex,
     /// The record that holds the entry of each dot.
     dots: DotMap,
-    /// The other tables, and the rows and dots of any other form.
-    plain: [BTreeMap<Bytes, Arc<[u8]>>; Table::ALL.len()],
-    /// The keys of the log whose values are shared with records.
-    shared: BTreeMap<Bytes, u32>,
+    log: Log,
+    /// The other tables, and the rows, dots and logged values of any other form.
+    plain: [BTreeMap<Bytes, Box<[u8]>>; Table::ALL.len()],
 }
 
 impl MemoryStore {
@@ -152,9 +154,10 @@ impl MemoryStore {
         if puts < SHARED_PUTS {
             return None;
         }
-        let value = Arc::clone(self.get_plain(Table::Log, key)?);
+        let logged = self.log.get_mut(key)?;
+        let value = Arc::clone(&logged.value);
         let delta = self.records.share(Arc::clone(&value), start, puts);
-        self.shared.insert(key.into(), delta);
+        logged.shared = Some(delta);
         let mut live = Vec::with_capacity(puts);
         let last = start.first.seq.saturating_add(start.len.saturating_sub(1));
         layer.dots.blocks_within(start.first, last).for_each(|block| live.extend(block));
@@ -179,12 +182,8 @@ impl MemoryStore {
 
     /// Sets or removes a key.
     fn change(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {
-        if table == Table::Log
-            && let Some(delta) = self.shared.remove(&key.into())
-        {
-            self.records.unshare(delta);
-        }
         match (table, value) {
+            (Table::Log, _) => self.change_logged(key, value),
             (Table::Rows, Some(value)) => self.put_row(key, value),
             (Table::Rows, None) => self.remove_row(key),
             (Table::Dots, _) => self.change_dot(key, value),
@@ -193,9 +192,19 @@ impl MemoryStore {
         }
     }
 
+    fn change_logged(&mut self, key: &[u8], value: Option<&[u8]>) {
+        self.remove_plain(Table::Log, key);
+        if let Some(delta) = self.log.remove(key).and_then(|logged| logged.shared) {
+            self.records.unshare(delta);
+        }
+        if let Some(value) = value.filter(|value| self.log.insert(key, value).is_none()) {
+            self.put_plain(Table::Log, key, value);
+        }
+    }
+
     #[inline]
-    fn get_plain(&self, table: Table, key: &[u8]) -> Option<&Arc<[u8]>> {
-        Some(&self.plain[table as usize]).filter(|plain| !plain.is_empty())?.get(&key.into())
+    fn get_plain(&self, table: Table, key: &[u8]) -> Option<&[u8]> {
+        Some(Some(&self.plain[table as usize]).filter(|plain| !plain.is_empty())?.get(&key.into())?)
     }
 
     fn put_plain(&mut self, table: Table, key: &[u8], value: &[u8]) {
@@ -329,14 +338,17 @@ impl MemoryStore {
         let mut next_plain = || if is_descending { plain.next_back() } else { plain.next() };
         let (mut waiting, mut value) = (next_plain(), Vec::new());
         let earlier = if is_descending { Ordering::Greater } else { Ordering::Less };
-        let mut show = |key: &[u8], number: u32, dot: Option<&Dot>| {
+        let mut show_value = |key: &[u8], value: &[u8]| {
             while let Some((plain, value)) = waiting.filter(|(plain, _)| plain[..].cmp(key) == earlier) {
                 visit(plain, value)?;
                 waiting = next_plain();
             }
+            visit(key, value)
+        };
+        let mut show = |key: &[u8], number: u32, dot: Option<&Dot>| {
             value.clear();
             self.write_value(number, dot, &mut value);
-            visit(key, &value)
+            show_value(key, &value)
         };
         let mut show_dot = |(dot, number): (Dot, u32)| match dot.to_bytes() {
             name if (*name.as_slice() < *key) == is_descending => show(&name, number, Some(&dot)),
@@ -352,6 +364,9 @@ impl MemoryStore {
             Table::Rows => {
                 let mut numbers = self.rows.scan(key, is_descending, &|number| self.key(number));
                 numbers.try_for_each(|number| show(self.key(number), number, None))?;
+            }
+            Table::Log => {
+                self.log.scan(key, is_descending).try_for_each(|(key, value)| show_value(&key, value))?
             }
             _ => {}
         }
@@ -408,7 +423,11 @@ impl Store for MemoryStore {
             _ => None,
         };
         let Some((number, dot)) = packed else {
-            return Ok(self.get_plain(table, key).map(|value| value.to_vec()));
+            let logged = (table == Table::Log).then(|| self.log.get(key)).flatten();
+            return Ok(logged
+                .map(|logged| &*logged.value)
+                .or_else(|| self.get_plain(table, key))
+                .map(<[u8]>::to_vec));
         };
         let mut value = Vec::with_capacity(128);
         self.write_value(number, dot.as_ref(), &mut value);

@@ -150,6 +150,17 @@ properties! {
         })
     }
 
+    fn the_log_takes_its_keys_in_any_order(steps: Vec<(u8, Option<u8>)>, is_high: bool) -> bool {
+        let (mut store, mut model) = (MemoryStore::new(), Model::default());
+        steps.into_iter().all(|(number, value)| {
+            let key = (u64::from(number % 6) + if is_high { u64::MAX - 5 } else { 254 }).to_be_bytes().to_vec();
+            let change = (Table::Log, key.clone(), value.map(|value| vec![value]));
+            store.apply(&Commit::new(0, vec![change.clone()])).unwrap();
+            apply_to(&mut model, change);
+            alike(&store, &model, &key)
+        })
+    }
+
     fn a_rollback_restores_the_store(before: Vec<Act>, after: Vec<Act>) -> bool {
         let mut store = MemoryStore::new();
         before.iter().map(change).for_each(|(table, key, value)| {
@@ -243,11 +254,13 @@ fn a_typed_commit_has_the_effect_of_its_bytes() {
             by_bytes.apply(&Commit::new(0, bytes.collect())).unwrap();
             let result = engine.store_mut().apply(&commit);
             assert_eq!(*engine.store_mut(), by_bytes, "round {round}");
-            most_shared = most_shared.max(engine.store_mut().shared.len());
+            let log = &engine.store_mut().log;
+            let shared = log.scan(&[], false).filter(|(key, _)| log.get(key).unwrap().shared.is_some());
+            most_shared = most_shared.max(shared.count());
             engine.handle(now, Input::Persisted { commit: commit.id, result });
         }
     }
     let store = engine.into_store();
-    assert!(most_shared > 1 && store.shared.len() <= store.plain[Table::Log as usize].len());
+    assert!(most_shared > 1 && store.plain[Table::Log as usize].is_empty());
     assert!(store.plain[Table::Dots as usize].is_empty() && store.plain[Table::Rows as usize].is_empty());
 }
