@@ -68,20 +68,23 @@ struct Lane {
     done: usize,
 }
 
-/// Hashes `count` messages, and keeps 16 bytes of each hash. Each call of `write` appends the next message.
+/// Hashes `count` messages, and keeps `N` bytes of each hash. Each call of `write` appends the next message.
 ///
 /// Returns `None`, and never calls `write`, if the processor lacks AVX2 or if there are only a few messages.
 #[allow(unsafe_code, reason = "safe code cannot choose instructions at run time")]
 #[inline]
-pub(crate) fn hash_all(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Option<Vec<[u8; 16]>> {
+pub(crate) fn hash_all<const N: usize>(
+    count: usize,
+    write: &mut dyn FnMut(&mut Vec<u8>),
+) -> Option<Vec<[u8; N]>> {
     // SAFETY: `in_lanes` is a safe function that only requires AVX2, and `avx2::get` has just confirmed it.
     (count >= 4 * LANES && avx2::get()).then(|| unsafe { in_lanes(count, write) })
 }
 
 #[target_feature(enable = "avx2")]
-fn in_lanes(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Vec<[u8; 16]> {
+fn in_lanes<const N: usize>(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -> Vec<[u8; N]> {
     let alone = |message: &[u8]| cut(blake3::hash(message).as_bytes());
-    let (mut hashes, mut numbers) = (alloc::vec![[0; 16]; count], 0..count);
+    let (mut hashes, mut numbers) = (alloc::vec![[0; N]; count], 0..count);
     let mut lanes: [Lane; LANES] = Default::default();
     let mut state = [all(0); 8];
     'full: loop {
@@ -355,7 +358,8 @@ mod tests {
         };
         let messages: Vec<_> = lengths.zip(0..).map(message).collect();
         let mut rest = messages.iter();
-        let hashes = hash_all(messages.len(), &mut |bytes| bytes.extend_from_slice(rest.next().unwrap()));
+        let hashes =
+            hash_all::<32>(messages.len(), &mut |bytes| bytes.extend_from_slice(rest.next().unwrap()));
         let wanted = messages.iter().map(|message| cut(blake3::hash(message).as_bytes()));
         hashes == (messages.len() >= 4 * LANES && avx2::get()).then(|| wanted.collect())
     }

@@ -22,7 +22,7 @@ use crate::id::{Dot, ReplicaId};
 use crate::identity::{SignedHash, signed_head};
 use crate::limits::GOSSIP_BYTES;
 use crate::planted::Rule;
-use crate::row::{Deps, chain_start};
+use crate::row::{Deps, chain_start, chains_after};
 use crate::state::{Applied, Received, SignedHead, Tags, log};
 use crate::store::log::LogRecord;
 use crate::store::{Store, StoreError};
@@ -104,11 +104,11 @@ impl<S: Store> Engine<S> {
 
     /// The unpublished deltas in a range of the log: all own ones, and those of other devices if they are few.
     fn news(&mut self, from: u64, end: u64) -> Result<Vec<LogRecord>, StoreError> {
-        let (own, passed) = (self.space.replica(), &self.early.passed);
+        let (own, early) = (self.space.replica(), &self.early);
         let (mut records, mut others) = (Vec::<LogRecord>::new(), 0);
         log::scan(self.space.overlay.store(), from, &mut |logged| {
             let is_own = own == Some(logged.last.replica);
-            if logged.arrival < end && (is_own || !passed.contains(&logged.last)) {
+            if logged.arrival < end && (is_own || early.is_news(logged.last)) {
                 others += usize::from(!is_own);
                 if is_own || others <= NEWS {
                     records.push(logged.read()?);
@@ -168,6 +168,11 @@ impl<S: Store> Engine<S> {
             return;
         }
         let mut backlog = core::mem::take(&mut self.early.backlog);
+        let links = backlog
+            .iter()
+            .map(|Unjudged { received, .. }| (&received.delta.replica, &received.previous, &*received.bytes));
+        let chains = chains_after(&self.space.id, links);
+        backlog.iter_mut().zip(chains).for_each(|(message, chain)| message.received.chain = chain);
         let (mut lengths, mut needed) = (Vec::new(), Vec::new());
         for chain in backlog.chunk_by_mut(Unjudged::precedes) {
             lengths.push(chain.len());
@@ -240,8 +245,8 @@ impl<S: Store> Engine<S> {
         };
         self.space.stats.deltas_from_gossip += count;
         self.space.stats.gossip_duplicates += messages.len() as u64 - count;
+        self.early.note_passed(last);
         for (id, dot, _) in messages {
-            self.early.note_passed(dot);
             let verdict = if dot == last && count > 0 { Verdict::Relay } else { Verdict::Ignore };
             self.out.push_back(Output::Judged { id, verdict });
         }

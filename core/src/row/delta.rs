@@ -339,6 +339,25 @@ pub(crate) fn chain_after(space: &SpaceId, replica: &ReplicaId, previous: &Chain
     Chain(hash(domain::CHAIN, &[&space.0, replica.as_bytes(), &previous.0, bytes]))
 }
 
+/// [`chain_after`] for many deltas, each given by its author, the previous head and its bytes. It is faster than hashing each one.
+pub(crate) fn chains_after<'a>(
+    space: &SpaceId,
+    mut links: impl ExactSizeIterator<Item = (&'a ReplicaId, &'a Chain, &'a [u8])>,
+) -> Vec<Chain> {
+    #[cfg(all(target_arch = "x86_64", target_feature = "sse2"))]
+    if let Some(hashes) = crate::lanes::hash_all(links.len(), &mut |input| {
+        let (replica, previous, bytes) = links.next().expect("it is asked once for each delta");
+        crate::id::write_domain(domain::CHAIN, input);
+        input.extend_from_slice(&space.0);
+        input.extend_from_slice(replica.as_bytes());
+        input.extend_from_slice(&previous.0);
+        input.extend_from_slice(bytes);
+    }) {
+        return hashes.into_iter().map(Chain).collect();
+    }
+    links.by_ref().map(|(replica, previous, bytes)| chain_after(space, replica, previous, bytes)).collect()
+}
+
 /// The head of a replica's chain before its first delta.
 pub(crate) fn chain_start(space: &SpaceId, replica: &ReplicaId) -> Chain {
     Chain(hash(domain::CHAIN_START, &[&space.0, replica.as_bytes()]))

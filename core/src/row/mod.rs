@@ -30,7 +30,9 @@ pub use act::Undone;
 pub(crate) use act::{Act, Did, Name, TEXT_MARK, Wrote};
 pub(crate) use bytes::Bytes;
 pub use carry::{Carry, Named};
-pub(crate) use delta::{DELTA_FIELDS, DeltaBytes, DeltaStart, chain_after, chain_start, take_put, write_put};
+pub(crate) use delta::{
+    DELTA_FIELDS, DeltaBytes, DeltaStart, chain_after, chain_start, chains_after, take_put, write_put,
+};
 pub use delta::{Delta, DeltaError, Deps, Put};
 pub use dot_set::DotSet;
 pub(crate) use entry::content_hashes;

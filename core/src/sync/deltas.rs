@@ -385,7 +385,8 @@ impl<'a, S: Store> Linker<'a, S> {
 
 /// Unpacks a gossiped delta without checking it against local state. `None` if it is invalid or its author does not match.
 ///
-/// The id is not derived again if the delta `before` it has the same author.
+/// The id is not derived again if the delta `before` it has the same author. Its `chain` is zero, until the caller has hashed
+/// the whole backlog with [`chains_after`](crate::row::chains_after).
 pub(crate) fn unpack_alone(
     space: &SpaceId,
     gossiped: Gossiped,
@@ -399,8 +400,7 @@ pub(crate) fn unpack_alone(
     {
         return None;
     }
-    let (bytes, previous) = (gossiped.delta.into_vec(), gossiped.previous);
-    let chain = delta.chain(space, &previous, &bytes);
+    let (bytes, previous, chain) = (gossiped.delta.into_vec(), gossiped.previous, Chain([0; 32]));
     let (signature, vouched, replaces) = (Some(gossiped.signature), false, Vec::new());
     Some(Received { delta, bytes, previous, chain, signature, vouched, device, nonce, replaces })
 }

@@ -36,6 +36,12 @@ impl Early {
             self.passed.insert(dot);
         }
     }
+
+    /// Whether gossip has not brought the delta with this last dot, and no announcement will cover it.
+    pub(crate) fn is_news(&self, last: Dot) -> bool {
+        self.unrelayed.range(last..).next().is_none_or(|head| head.replica != last.replica)
+            && !self.passed.contains(&last)
+    }
 }
 
 /// A gossiped delta that waits for its verdict.

@@ -10,8 +10,8 @@ use super::*;
 use crate::engine::gossip::NEWS;
 use crate::id::{DeviceKey, Signature};
 use crate::identity::signed_head;
-use crate::state::Received;
-use crate::sync::message::Gossip;
+use crate::row::Delta;
+use crate::sync::message::{Gossip, Gossiped};
 
 /// Counts what it verifies.
 struct Counting(Ed25519, Arc<AtomicUsize>);
@@ -120,13 +120,23 @@ fn a_hub_publishes_what_came_on_a_stream_and_what_came_by_gossip_it_does_not() {
 
 /// The messages of a writer that commits `count` rows, one at a time.
 fn chain(seed: u8, count: usize) -> Vec<Vec<u8>> {
+    chain_in_rows(seed, (0..).take(count))
+}
+
+pub(super) fn chain_in_rows(seed: u8, rows: impl Iterator<Item = u8>) -> Vec<Vec<u8>> {
     let mut writer = gossiping(Box::new(Ed25519::from_seed([seed; 32])), seed);
     writer.met = true;
     let commit = |row| {
         write(&mut writer, row, "value");
         drain(&mut writer).0.remove(0)
     };
-    (0..).take(count).map(commit).collect()
+    rows.map(commit).collect()
+}
+
+fn sign(seed: u8, gossiped: &Gossiped) -> Signature {
+    let (space, delta) = (SpaceId([7; 32]), Delta::decode(&gossiped.delta).unwrap());
+    let chain = delta.chain(&space, &gossiped.previous, &gossiped.delta);
+    Ed25519::from_seed([seed; 32]).sign(&signed_head(&space, &delta.replica, delta.last_seq(), &chain))
 }
 
 fn with_wrong_signature(frame: &[u8]) -> Vec<u8> {
@@ -135,7 +145,7 @@ fn with_wrong_signature(frame: &[u8]) -> Vec<u8> {
     crate::codec::encode(&Gossip::Delta(gossiped))
 }
 
-fn counting_reader() -> (Engine<MemoryStore>, Arc<AtomicUsize>) {
+pub(super) fn counting_reader() -> (Engine<MemoryStore>, Arc<AtomicUsize>) {
     let verified = Arc::new(AtomicUsize::new(0));
     let mut reader = gossiping(Box::new(Counting(Ed25519::from_seed([9; 32]), verified.clone())), 9);
     reader.met = true;
@@ -143,7 +153,7 @@ fn counting_reader() -> (Engine<MemoryStore>, Arc<AtomicUsize>) {
 }
 
 /// Passes all messages before it drains.
-fn backlog(reader: &mut Engine<MemoryStore>, frames: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Verdict>) {
+pub(super) fn backlog(reader: &mut Engine<MemoryStore>, frames: &[Vec<u8>]) -> (Vec<Vec<u8>>, Vec<Verdict>) {
     for (id, frame) in (0..).zip(frames) {
         reader.handle(NOW, Input::Gossiped { id: GossipId(id), frame: frame.clone() });
     }
@@ -178,6 +188,16 @@ fn a_long_chain_costs_one_signature_and_is_announced() {
     assert_eq!(backlog(&mut reader, &frames), (Vec::new(), [Verdict::Ignore; NEWS + 1].into()));
 }
 
+/// So many links are hashed together. The few new ones would count as news from a stream, if the announcement did not cover them.
+#[test]
+fn a_long_chain_with_few_new_deltas_is_announced_once() {
+    let (frames, (mut reader, _)) = (chain(1, 50), counting_reader());
+    backlog(&mut reader, &frames[..47]);
+    let (published, _) = backlog(&mut reader, &frames);
+    assert_eq!((published.len(), reader.stats().deltas_from_gossip), (1, 50));
+    assert!(stored_signatures_are_valid(&reader));
+}
+
 #[test]
 fn a_short_chain_and_a_chain_from_its_publisher_are_relayed() {
     let frames = chain(1, NEWS + 1);
@@ -199,11 +219,9 @@ fn a_signature_on_a_link_with_a_lower_seq_covers_nothing() {
         _ => panic!("it is a delta"),
     };
     // The second delta again, but linked to the end of the chain.
-    let (space, mut link) = (reader.space.id, unpack(&frames[1]));
+    let mut link = unpack(&frames[1]);
     link.previous = unpack(&frames[NEWS + 1]).previous;
-    let Received { delta, chain, .. } = crate::sync::unpack_alone(&space, link.clone(), None).unwrap();
-    link.signature =
-        Ed25519::from_seed([1; 32]).sign(&signed_head(&space, &delta.replica, delta.last_seq(), &chain));
+    link.signature = sign(1, &link);
     let mut frames: Vec<Vec<u8>> = frames[..=NEWS].iter().map(|frame| with_wrong_signature(frame)).collect();
     frames.push(crate::codec::encode(&Gossip::Delta(link)));
     assert_eq!(backlog(&mut reader, &frames).1[..=NEWS], [Verdict::Reject; NEWS + 1]);
@@ -216,10 +234,7 @@ fn a_delta_signed_by_another_device_is_rejected_after_a_message_of_either() {
     let [author, forger] = [1, 2].map(|seed| chain(seed, 2));
     let decoded = [&author[1], &forger[0]].map(|frame| Gossip::decode(frame));
     let [Ok(Gossip::Delta(mut forged)), Ok(Gossip::Delta(own))] = decoded else { panic!("both are deltas") };
-    let space = SpaceId([7; 32]);
-    let Received { delta, chain, .. } = crate::sync::unpack_alone(&space, forged.clone(), None).unwrap();
-    let head = signed_head(&space, &delta.replica, delta.last_seq(), &chain);
-    (forged.intro, forged.signature) = (own.intro, Ed25519::from_seed([2; 32]).sign(&head));
+    (forged.intro, forged.signature) = (own.intro, sign(2, &forged));
     for before in [&author[0], &forger[0]] {
         let frames = [before.clone(), crate::codec::encode(&Gossip::Delta(forged.clone()))];
         let (mut reader, _) = counting_reader();
