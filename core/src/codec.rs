@@ -122,6 +122,10 @@ impl<T, const MAX: usize> BoundedVec<T, MAX> {
     pub fn into_vec(self) -> Vec<T> {
         self.0
     }
+
+    pub(crate) fn retain(&mut self, keep: impl FnMut(&T) -> bool) {
+        self.0.retain(keep);
+    }
 }
 
 impl<T, const MAX: usize> Default for BoundedVec<T, MAX> {

@@ -34,6 +34,7 @@ mod hostile;
 mod index;
 mod merging;
 mod mesh;
+mod overwritten;
 mod pasts;
 mod presence;
 mod proving;

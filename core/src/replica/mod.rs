@@ -7,6 +7,7 @@ mod commit;
 mod errors;
 mod local;
 mod log;
+mod overwritten;
 mod own_id;
 mod pending;
 mod quota;

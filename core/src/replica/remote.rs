@@ -14,6 +14,7 @@ use crate::id::{Chain, DeviceKey, Dot, ReplicaId, cut};
 use crate::identity::{SignedHash, signed_head};
 use crate::limits::GATHERED_BYTES;
 use crate::planted::Rule;
+use crate::replica::overwritten::drop_overwritten;
 use crate::replica::space::Space;
 use crate::row::merge::{self, Holder, Loss};
 use crate::row::{Delta, Deps, Entry, RowKey, Runs};
@@ -124,17 +125,24 @@ impl<S: Store> Space<S> {
         plan: Vec<Step>,
     ) -> Result<Applied, StoreError> {
         keep_checked(queue.range_mut(..plan.len()));
+        // A closed space logs what each delta kills, and a merge may apply only some of the deltas again. A page saves the code.
+        if self.permissions.writers.is_none() && !self.is_merging() && !cfg!(target_family = "wasm") {
+            let applied = plan.iter().rposition(|step| !matches!(step, Step::Apply)).map_or(0, |at| at + 1);
+            drop_overwritten(&mut queue.make_contiguous()[applied..plan.len()]);
+        }
         let mut count = 0;
-        for (step, received) in plan.into_iter().map_while(|step| Some((step, queue.pop_front()?))) {
+        for step in plan {
+            let Some(received) = queue.front() else { break };
             match step {
                 Step::Pass => {}
-                Step::Skip => self.skip(&received),
+                Step::Skip => self.skip(received),
                 Step::Apply => {
                     self.stats.bytes_taken += received.bytes.len() as u64;
                     self.apply_one(now, received)?;
                     count += 1;
                 }
             }
+            queue.pop_front();
         }
         Ok(Applied::Done(count))
     }
@@ -226,13 +234,12 @@ impl<S: Store> Space<S> {
 
     pub(crate) fn fit(&self, received: &Received, ahead: &Ahead, replay: bool) -> Fit {
         let delta = &received.delta;
-        let known =
-            |replica: &ReplicaId| ahead.get(replica).map_or_else(|| self.heads.seq(replica), |at| at.0);
-        let seq = known(&delta.replica);
+        let planned = ahead.get(&delta.replica).map(|(seq, chain)| (*seq, chain));
+        let tip = planned.or_else(|| self.heads.get(&delta.replica).map(|head| (head.seq, &head.chain)));
+        let seq = tip.map_or(0, |(seq, _)| seq);
         if delta.last_seq() <= seq {
-            let here = ahead.get(&delta.replica).map(|at| at.1);
-            let same = match (here, self.heads.get(&delta.replica)) {
-                (Some(chain), _) => delta.last_seq() < seq || chain == received.chain,
+            let same = match (planned, self.heads.get(&delta.replica)) {
+                (Some((_, chain)), _) => delta.last_seq() < seq || *chain == received.chain,
                 (None, Some(head)) => head.passes(delta.last_seq(), &cut(&received.chain.0)) != Some(false),
                 (None, None) => false,
             };
@@ -245,11 +252,12 @@ impl<S: Store> Space<S> {
             // If a part of the delta is known, it belongs to another history.
             return if delta.first_seq <= seq { Fit::Fork } else { Fit::Missing };
         }
-        let chain = ahead.get(&delta.replica).map(|at| at.1);
-        let chain = chain.or_else(|| self.heads.get(&delta.replica).map(|head| head.chain));
-        if chain.is_some_and(|chain| chain != received.previous) {
+        if tip.is_some_and(|(_, chain)| *chain != received.previous) {
             return Fit::Fork;
         }
+        let other =
+            |replica: &ReplicaId| ahead.get(replica).map_or_else(|| self.heads.seq(replica), |at| at.0);
+        let known = |replica: &ReplicaId| if *replica == delta.replica { seq } else { other(replica) };
         let deps = delta.deps.dots().iter().all(|dot| dot.seq <= known(&dot.replica));
         let digest = !delta.deps.dots().is_empty() || self.heads.meets(&delta.deps, replay);
         let kills = delta.kills.iter().all(|(replica, runs)| runs.last().unwrap_or(0) <= known(replica));
@@ -272,7 +280,7 @@ impl<S: Store> Space<S> {
         self.replica().is_some_and(|own| self.heads.seq(&own) > self.own.published.seq())
     }
 
-    fn apply_one(&mut self, now: Now, received: Received) -> Result<(), StoreError> {
+    fn apply_one(&mut self, now: Now, received: &Received) -> Result<(), StoreError> {
         // The pending transactions did not see this delta.
         self.seal()?;
         let replica = received.delta.replica;
@@ -294,10 +302,10 @@ impl<S: Store> Space<S> {
     }
 
     /// Applies a delta that is next in its chain. If it is revoked, the log records that with the fate `revoked`.
-    pub(crate) fn apply_linked(&mut self, received: Received, revoked: Fate) -> Result<(), StoreError> {
-        let Received { delta, bytes, previous, chain, signature, device, nonce, replaces, .. } = received;
+    pub(crate) fn apply_linked(&mut self, received: &Received, revoked: Fate) -> Result<(), StoreError> {
+        let &Received { ref delta, previous, chain, signature, device, nonce, .. } = received;
         let replica = delta.replica;
-        replaces.into_iter().for_each(|(put, killed)| self.log.replaced.insert(put, killed));
+        received.replaces.iter().for_each(|(put, killed)| self.log.replaced.insert(*put, *killed));
         // Local deltas are applied again after a merge.
         self.overlay.origin = Some(Origin { author: replica, local: self.replica() == Some(replica) });
         let is_valid = delta.last_seq() <= self.permissions.end_of(&replica, &device, &nonce);
@@ -306,7 +314,7 @@ impl<S: Store> Space<S> {
             if is_valid {
                 rows.replaced =
                     delta.puts.first().filter(|_| delta.puts.len() == 1).map(|put| put.key.clone());
-                return merge::apply(rows, &delta);
+                return merge::apply(rows, delta);
             }
             delta
                 .entries()
@@ -327,7 +335,7 @@ impl<S: Store> Space<S> {
         self.log.append(
             &mut self.overlay,
             &mut self.heads,
-            &StoredDelta { previous, signature, fate, killed: &killed, delta: &bytes },
+            &StoredDelta { previous, signature, fate, killed: &killed, delta: &received.bytes },
         )
     }
 

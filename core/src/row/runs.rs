@@ -169,6 +169,21 @@ impl DotRuns {
         }
     }
 
+    /// Removes the seqs of a replica from a dot on, and appends their runs to `moved`.
+    pub(crate) fn move_from(&mut self, first: Dot, moved: &mut Vec<(u64, u64)>) {
+        if self.runs(&first.replica).and_then(Runs::last).is_none_or(|last| last < first.seq) {
+            return;
+        }
+        let runs = self.runs_mut(first.replica);
+        moved.extend(runs.within(first.seq, u64::MAX));
+        runs.0.truncate(runs.0.partition_point(|run| run.0 < first.seq));
+        if let Some(run) = runs.0.last_mut() {
+            run.1 = run.1.min(first.seq - 1);
+        } else if self.others.remove(&first.replica).is_none() {
+            self.first = self.others.pop_first();
+        }
+    }
+
     /// The caller must leave at least one seq in the result.
     fn runs_mut(&mut self, replica: ReplicaId) -> &mut Runs {
         if let Some((former, runs)) = self.first.take_if(|(first, _)| replica < *first) {
@@ -303,6 +318,15 @@ mod tests {
             set.write(&mut bytes);
             assert!({ dots }.all(|dot| set.contains(&dot)));
             bytes == encode(&map) && decode(&bytes).as_ref() == Ok(&set) && DotRuns::read(&bytes) == Ok(set)
+        }
+
+        fn moving_splits_the_set(dots: Vec<(u8, u8)>, first: (u8, u8)) -> bool {
+            let dot = |(id, seq): (u8, u8)| Dot::new(ReplicaId::from_u128((id % 3).into()), (seq % 8).into());
+            let (dots, first) = (BTreeSet::from_iter(dots.into_iter().take(8).map(dot)), dot(first));
+            let (gone, kept): (Vec<Dot>, _) = dots.iter().partition(|dot| dot.replica == first.replica && **dot >= first);
+            let (mut set, mut moved) = (DotRuns::from_iter(dots), Vec::new());
+            set.move_from(first, &mut moved);
+            set == DotRuns::of(kept) && moved.into_iter().flat_map(|(first, last)| first..=last).eq(gone.iter().map(|dot| dot.seq))
         }
 
         fn touching_ranges_are_joined(ranges: Vec<(u8, u8)>) -> bool {

@@ -152,7 +152,7 @@ impl<S: Store> Space<S> {
                 Fit::Known => {}
                 Fit::Next => {
                     let fate = self.fate_if_revoked(&received.delta.replica);
-                    self.apply_linked(received, fate)?;
+                    self.apply_linked(&received, fate)?;
                 }
                 // Its author has forked. The sessions resolve that.
                 Fit::Missing | Fit::Fork => self.intake.has_dropped = true,

@@ -63,7 +63,7 @@ impl<S: Store> Space<S> {
                 let (received, fate) = self.take_delta(&mut rest).map_err(damaged)?;
                 self.unstage(&received.delta)?;
                 if matches!(self.fit(&received, &Ahead::new(), true), Fit::Next) {
-                    self.apply_linked(received, fate)?;
+                    self.apply_linked(&received, fate)?;
                 }
             }
         }
