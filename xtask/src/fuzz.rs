@@ -1,15 +1,17 @@
-//! Runs the fuzz targets of the workspace `fuzz`, which needs cargo-fuzz.
+//! Runs the fuzz targets of the workspace `fuzz`. If cargo-fuzz is missing, it is built in the cache.
 
 use std::fs;
 use std::path::Path;
 
 use crate::command::Line;
+use crate::setup;
 
 /// Seconds for each target, unless asked otherwise.
 pub(crate) const SECONDS: u32 = 60;
+const CARGO_FUZZ: &str = "0.13.2";
 /// The targets contain no `unsafe`. An address sanitizer would find nothing, halve the speed, and need nightly Rust.
-const BUILD: &str = "cargo fuzz build --sanitizer none";
-const RUN: &str = "cargo fuzz run --sanitizer none";
+const BUILD: &str = "cargo-fuzz build --sanitizer none";
+const RUN: &str = "cargo-fuzz run --sanitizer none";
 const SEEDS: &str = "cargo run --quiet -p rejoin-fuzz -- seeds fuzz/corpus";
 /// How libFuzzer's output names the end of loading the corpus, the number of runs, and the file of a failing input.
 const LOADED: &str = "\tINITED";
@@ -68,15 +70,12 @@ pub(crate) fn targets(top: &Path) -> Result<Vec<String>, String> {
 
 /// Builds all targets and makes their seeds.
 pub(crate) fn build(top: &Path) -> Result<(), String> {
-    for command in [SEEDS, BUILD] {
-        let line = Line::parse(command);
-        println!("==> {line}");
-        if !line.start(top)?.success() {
-            let hint = "it needs `cargo install cargo-fuzz`";
-            return Err(format!("`{line}` failed; {hint}"));
-        }
-    }
-    Ok(())
+    Line::parse(SEEDS).run(top)?;
+    with_tool(top, BUILD)?.run(top)
+}
+
+fn with_tool(top: &Path, command: &str) -> Result<Line, String> {
+    Ok(Line::parse(command).setting("PATH", &setup::cargo_tool(top, "cargo-fuzz", "cargo-fuzz", CARGO_FUZZ)?))
 }
 
 /// Runs one built target until its time is over or it fails.
@@ -106,7 +105,7 @@ fn once(top: &Path, target: &str, seconds: u32) -> Result<Fuzzed, String> {
         "-rss_limit_mb=2048".to_owned(),
         "-print_final_stats=1".to_owned(),
     ];
-    let line = Line::parse(RUN).arguments(&limits.each_ref().map(String::as_str));
+    let line = with_tool(top, RUN)?.arguments(&limits.each_ref().map(String::as_str));
     let (went_well, text) = line.capture(top)?;
     read(&text, went_well).ok_or_else(|| format!("`{line}` failed:\n{text}"))
 }

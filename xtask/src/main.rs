@@ -60,7 +60,7 @@ Pack
 Run for long
     soak                every case that the tests only sample
     soak --hours N      new schedules, seeds, power cuts, flipped bits and fuzzing for N hours, summed in
-                        soak-report.md; needs cargo-fuzz
+                        soak-report.md
     stall MINUTES [NAME]
                         find races: repeat the tests of real nodes while their threads sleep at random; needs Linux
     sim -- ARGS         the optimised simulator, for example: sim -- run --schedules 1000
@@ -68,7 +68,7 @@ Run for long
     scale               optimised: the cost of a write in meshes of 5 to 40 nodes, and 1,000 devices at a hub
     asleep              optimised: a hub with 100,000 sleeping spaces; needs 10 GB in the temporary folder
     fuzz [--seconds N] [TARGET]
-                        one fuzz target or all, each for N seconds (60); needs cargo-fuzz
+                        one fuzz target or all, each for N seconds (60)
     bench               measure rejoin beside its peers, into docs/benchmarks.md; --resume FILE continues a run.
                         These only print: --quick (a tenth), --only W5, --instructions (valgrind), --micro
 

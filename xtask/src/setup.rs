@@ -1,7 +1,8 @@
-//! Installs what the steps need and this machine lacks: parts of the toolchain, and system packages.
+//! Installs what the steps need and this machine lacks: parts of the toolchain, cargo tools and system packages.
 //!
 //! Without rustup, no part of the toolchain is installed. The first step that lacks one says so.
 
+use std::env;
 use std::fs::File;
 use std::path::Path;
 use std::process::Command;
@@ -37,6 +38,19 @@ pub(crate) fn system_package(folder: &Path, probe: &str, package: &str) -> Resul
     run(folder, "apt-get update")
         .and_then(|()| run(folder, &format!("apt-get install -y --no-install-recommends {package}")))
         .map_err(|problem| format!("{problem}; the tests need {package}: install it, and run them again"))
+}
+
+/// Builds a tool in the cache, unless that version is there or on the `PATH`. Returns a `PATH` that has it.
+pub(crate) fn cargo_tool(top: &Path, tool: &str, package: &str, version: &str) -> Result<String, String> {
+    let tools = folders::target().join("tools");
+    let path = format!("{}:{}", tools.join("bin").display(), env::var("PATH").unwrap_or_default());
+    let shown = Line::parse(&format!("{tool} --version")).setting("PATH", &path).capture(top);
+    if !shown.is_ok_and(|(found, text)| found && text.split_whitespace().nth(1) == Some(version)) {
+        Line::parse(&format!("cargo install {package} --version {version} --locked --debug --root"))
+            .path(tools)
+            .run(top)?;
+    }
+    Ok(path)
 }
 
 /// Waits until no other step uses apt, which would fail instead of waiting.

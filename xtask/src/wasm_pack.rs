@@ -2,12 +2,11 @@
 //!
 //! Missing tools are built in the target folder, at the pinned versions.
 
-use std::env;
 use std::fs;
 use std::path::Path;
 
 use crate::command::Line;
-use crate::folders;
+use crate::{folders, setup};
 
 const WASM_PACK: &str = "0.15.1";
 /// For a bundler, and for a page without one.
@@ -15,23 +14,12 @@ const TARGETS: [&str; 2] = ["web", "bundler"];
 
 /// Builds both forms, and opens, writes and reads with each.
 pub(crate) fn run(top: &Path) -> Result<(), String> {
-    let tools = folders::target().join("tools");
-    let path = env::var("PATH").unwrap_or_default();
-    let path = format!("{}:{path}", tools.join("bin").display());
     let lock = top.join("Cargo.lock");
     let lock =
         fs::read_to_string(&lock).map_err(|error| format!("cannot read {}: {error}", lock.display()))?;
     let bindgen = locked(&lock, "wasm-bindgen").ok_or("Cargo.lock names no wasm-bindgen")?;
-    for (tool, package, version) in
-        [("wasm-pack", "wasm-pack", WASM_PACK), ("wasm-bindgen", "wasm-bindgen-cli", bindgen)]
-    {
-        let shown = Line::parse(&format!("{tool} --version")).setting("PATH", &path).capture(top);
-        if shown.is_ok_and(|(found, text)| found && text.split_whitespace().nth(1) == Some(version)) {
-            continue;
-        }
-        let line = format!("cargo install {package} --version {version} --locked --debug --root");
-        Line::parse(&line).arguments(&[&tools.display().to_string()]).run(top)?;
-    }
+    setup::cargo_tool(top, "wasm-pack", "wasm-pack", WASM_PACK)?;
+    let path = setup::cargo_tool(top, "wasm-bindgen", "wasm-bindgen-cli", bindgen)?;
     for name in TARGETS {
         let out = folders::output(top).join("wasm-pack").join(name);
         let shown = out.display().to_string();
