@@ -8,6 +8,7 @@ mod durable;
 mod file;
 mod import;
 mod live;
+mod small_commits;
 mod stream;
 
 use std::process::ExitCode;
@@ -34,6 +35,8 @@ fn run(task: &Task) -> Option<Measures> {
             "W7-file" => Some(file::keep(task)),
             "bulk" => Some(file::bulk(task)),
             "import" => Some(import::run(task).await),
+            "full-log" => Some(small_commits::run(task, true).await),
+            "short-log" => Some(small_commits::run(task, false).await),
             "W12" => Some(durable::rejoin(task).await),
             "W12-redb" => Some(durable::redb(task)),
             "W12-layout" => Some(durable::redb_in_layout(task)),
