@@ -125,8 +125,8 @@ impl<S: Store> Space<S> {
         plan: Vec<Step>,
     ) -> Result<Applied, StoreError> {
         keep_checked(queue.range_mut(..plan.len()));
-        // A closed space logs what each delta kills, and a merge may apply only some of the deltas again. A page saves the code.
-        if self.permissions.writers.is_none() && !self.is_merging() && !cfg!(target_family = "wasm") {
+        // A closed space logs what each delta kills, and a merge may apply only some of the deltas again.
+        if self.permissions.writers.is_none() && !self.is_merging() {
             let applied = plan.iter().rposition(|step| !matches!(step, Step::Apply)).map_or(0, |at| at + 1);
             drop_overwritten(&mut queue.make_contiguous()[applied..plan.len()]);
         }
