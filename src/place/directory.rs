@@ -7,6 +7,7 @@
 //! | `device.check` | its checksum: the public key |
 //! | `webrtc.pem` | the WebRTC certificate and its key, in builds with WebRTC |
 //! | `spaces/ID.redb` | the data and the local name of one space |
+//! | `spaces/ID.redb.wal` | its newest writes, while it is open and after a crash |
 //! | `spaces/ID.redb.side` | its newest writes, while a large sync is being saved |
 //! | `labels/ID` | a copy of its name and its peers, in case that file is destroyed |
 //! | `spaces.index` | a cache of names and roots, if spaces sleep |
@@ -29,6 +30,7 @@ use rejoin_net::network::Network;
 use rejoin_net::replica::{Committer, Storage};
 use rejoin_net::store::{
     FreshStore, OpenOptions, RedbStore, Remains, Writer, checksum_file, lineage, side_file, sync_folder,
+    wal_file,
 };
 
 use super::label::{self, Label};
@@ -192,11 +194,13 @@ impl Directory {
     /// Deletes the files of a space.
     pub(crate) fn remove(&self, space: &SpaceId) -> Result<()> {
         let path = self.file(space);
+        let wal = wal_file(&path);
         // A crash during a large sync leaves the first file behind, and one during a purge the second.
         let _ = fs::remove_file(side_file(&path));
         let _ = fs::remove_file(path.with_extension(format!("{EXTENSION}.new")));
         let _ = fs::remove_file(checksum_file(&path));
         fs::remove_file(&path).map_err(|error| Error::Io { path, error })?;
+        let _ = fs::remove_file(wal);
         self.label(space).remove();
         Ok(())
     }
@@ -211,23 +215,13 @@ impl Directory {
         let folder = self.path.join(QUARANTINE);
         let cannot = |error: io::Error| Error::Io { path: folder.clone(), error };
         private::create_folder(&folder).map_err(cannot)?;
-        for number in 1_u32.. {
-            let aside = folder.join(format!("{space}-{number}.{EXTENSION}"));
-            match fs::hard_link(self.file(space), &aside) {
-                Ok(()) => {
-                    sync_folder(&folder).map_err(cannot)?;
-                    return Ok(aside);
-                }
-                Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-                Err(_) if aside.exists() => {}
-                // Without hard links, the space briefly has no file.
-                Err(_) => {
-                    fs::rename(self.file(space), &aside).map_err(cannot)?;
-                    return Ok(aside);
-                }
-            }
-        }
-        unreachable!("one of four thousand million names is free")
+        let mut names = (1_u32..).map(|number| folder.join(format!("{space}-{number}.{EXTENSION}")));
+        let aside = names.find(|name| fs::symlink_metadata(name).is_err());
+        let aside = aside.expect("one of four thousand million names is free");
+        // Without hard links, the space briefly has no file.
+        let link = |from: &Path, to: &Path| fs::hard_link(from, to).or_else(|_| fs::rename(from, to));
+        with_wal(&self.file(space), &aside, link).and_then(|()| sync_folder(&folder)).map_err(cannot)?;
+        Ok(aside)
     }
 
     /// Moves the closed file of a space to the folder of dropped copies.
@@ -236,7 +230,8 @@ impl Directory {
         let cannot = |error: io::Error| Error::Io { path: folder.clone(), error };
         private::create_folder(&folder).map_err(cannot)?;
         // After a power cut the file may be back in its place, and is then dropped again.
-        fs::rename(self.file(space), folder.join(format!("{space}-{now}.{EXTENSION}"))).map_err(cannot)?;
+        let dropped = folder.join(format!("{space}-{now}.{EXTENSION}"));
+        with_wal(&self.file(space), &dropped, |from, to| fs::rename(from, to)).map_err(cannot)?;
         let _ = fs::remove_file(checksum_file(&self.file(space)));
         self.label(space).remove();
         Ok(())
@@ -244,7 +239,7 @@ impl Directory {
 
     pub(crate) fn delete_dropped(&self, age: Duration) -> Result<()> {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();
-        let dropped_at = |path: &Path| path.file_stem()?.to_str()?.split_once('-')?.1.parse().ok();
+        let dropped_at = |path: &Path| path.file_prefix()?.to_str()?.split_once('-')?.1.parse().ok();
         let files =
             fs::read_dir(self.path.join(DROPPED)).into_iter().flatten().flatten().map(|entry| entry.path());
         files
@@ -259,6 +254,7 @@ impl Directory {
     pub(crate) fn quarantined(&self) -> Vec<PathBuf> {
         let entries = fs::read_dir(self.path.join(QUARANTINE)).into_iter().flatten().flatten();
         let mut files: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
+        files.retain(|file| file.extension().is_none_or(|end| end != "wal"));
         files.sort();
         files
     }
@@ -284,5 +280,19 @@ impl Directory {
 fn write_facts<'a>(store: &Writer, facts: impl Iterator<Item = (&'a str, Vec<u8>)>) -> Result<()> {
     let facts: Vec<_> = facts.map(|(name, value)| (name.into(), Some(value))).collect();
     store.commit_with(&Commit::new(0, Vec::new()), &facts)?;
+    Ok(())
+}
+
+/// Gives a store another name with `rename`, and also the write-ahead log that a crash has left.
+fn with_wal(from: &Path, to: &Path, rename: impl Fn(&Path, &Path) -> io::Result<()>) -> io::Result<()> {
+    let wal = wal_file(from);
+    rename(from, to)?;
+    // If the store is a symbolic link, both names have the same log.
+    let to = wal_file(to);
+    if wal.exists() && wal != to {
+        // The user may have deleted an earlier store of this name without its log.
+        let _ = fs::remove_file(&to);
+        rename(&wal, &to)?;
+    }
     Ok(())
 }

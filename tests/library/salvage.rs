@@ -198,3 +198,28 @@ async fn two_salvages_at_once_add_an_amount_once() -> Result<()> {
     assert_eq!(copy.counter("likes").get()?, 5);
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_damaged_write_ahead_log_is_quarantined_with_its_store_and_salvaged() -> Result<()> {
+    let (home, crashed) = (folder(), folder());
+    let running = node(&home).await;
+    let board = running.create("board").await?;
+    for number in 0..30 {
+        board.map::<u32, u32>("squares").put(number, number * number).await?;
+    }
+    let [store, wal] = ["redb", "redb.wal"].map(|end| format!("node/spaces/{}.{end}", board.id()));
+    fs::create_dir_all(crashed.path().join("node/spaces")).unwrap();
+    for name in ["node/device.key", &store, &wal] {
+        fs::copy(home.path().join(name), crashed.path().join(name)).unwrap();
+    }
+    let mut bytes = fs::read(crashed.path().join(&wal)).unwrap();
+    bytes[2 * 4096 + 30] ^= 1;
+    fs::write(crashed.path().join(&wal), bytes).unwrap();
+
+    let restarted = node(&crashed).await;
+    let [file] = restarted.quarantined().try_into().expect("the log is not listed");
+    restarted.salvage(file, Salvage { alone: true, others: false }).await?;
+    let squares = restarted.space_by_id(&board.id())?.map::<u32, u32>("squares");
+    assert_eq!((squares.len()?, squares.get(&29)?), (29, Some(841)), "only the damaged record is lost");
+    Ok(())
+}

@@ -74,7 +74,8 @@ fn purge_erases_deleted_values_and_keeps_everything_else() {
     pair.meet().fine();
     ada.ask("map rm board/m hunter2");
     ada.ask("map put board/m k 2");
-    let is_readable = || fs::read(ada.file()).expect("a file").windows(7).any(|bytes| bytes == b"hunter2");
+    let holds_it = |file| fs::read(file).expect("a file").windows(7).any(|bytes| bytes == b"hunter2");
+    let is_readable = || ada.files().into_iter().any(holds_it);
     let before = ada.ask("spaces");
     assert!(is_readable());
     ada.ask("purge board");

@@ -103,9 +103,10 @@ impl Home {
         self.run(arguments).refused(code, words)
     }
 
-    /// The file of the only space.
+    /// The store of the only space. A running node may have a write-ahead log next to it.
     pub(crate) fn file(&self) -> PathBuf {
         let mut files = self.files();
+        files.retain(|file| file.extension().is_none_or(|end| end != "wal"));
         assert_eq!(files.len(), 1, "{files:?}");
         files.remove(0)
     }

@@ -8,6 +8,7 @@ use rejoin_core::store::StoreError;
 
 use super::disk::Disk;
 use super::error::{OpenError, io_error};
+use super::wal::Wal;
 use super::writer::Shared;
 use super::{OpenOptions, RedbStore, Writer, open, place};
 
@@ -55,7 +56,7 @@ impl FreshStore {
 /// Creates a store that is synced only when it closes.
 fn unsynced(disk: Arc<Disk>, options: &OpenOptions, place: &str) -> Result<(RedbStore, Writer), OpenError> {
     disk.skip_syncs();
-    RedbStore::on(Shared::open(disk, options, place, false)?, place)
+    RedbStore::on(Shared::open(disk, Wal::default(), options, place, false)?, place)
 }
 
 impl fmt::Debug for FreshStore {

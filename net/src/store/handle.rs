@@ -8,21 +8,31 @@ use redb::{
     Database, ReadOnlyTable, ReadableDatabase, ReadableTable as _, ReadableTableMetadata, WriteTransaction,
 };
 use rejoin_core::codec;
-use rejoin_core::store::{Commit, Merged, StoreError, Table, Visit};
+use rejoin_core::store::{Commit, Merged, Store, StoreError, Table, Visit};
 
 use super::buffered_backend::{BufferedBackend, GIVEN_UP};
 use super::error::{closed, failed, guard};
 use super::layout::{
-    Bytes, COUNT, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, STORE, count_key, entry_count,
+    Bytes, COUNT, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, SALT, STORE, count_key, entry_count,
 };
 use super::lock;
+use super::recent::Recent;
 use super::table::TableReader;
 use super::transaction::{Transaction, set};
+use super::wal::Salt;
 
 /// A change of the host table: a key, and its new value or `None` to remove it.
 pub type HostChange = (Vec<u8>, Option<Vec<u8>>);
 
 type Reader = TableReader<ReadOnlyTable<Bytes, Bytes>>;
+
+/// What a transaction does for the write-ahead log.
+pub(super) struct Checkpoint {
+    /// The changes that it stores before its own.
+    pub(super) recent: Arc<Recent>,
+    /// The salt of the records after it, if there may be any.
+    pub(super) salt: Option<Salt>,
+}
 
 /// The tables of one snapshot.
 pub(super) struct Tables {
@@ -37,7 +47,7 @@ pub(super) struct Tables {
 }
 
 impl Tables {
-    pub(super) fn read<T>(
+    fn read<T>(
         &self,
         table: Table,
         read: impl FnOnce(&Reader) -> Result<T, StoreError>,
@@ -50,7 +60,7 @@ impl Tables {
     }
 
     /// Like [`Self::read`] for a scan. The visitor sees no entry that was read after the snapshot was given up.
-    pub(super) fn scan(
+    fn checked_scan(
         &self,
         table: Table,
         visit: Visit<'_>,
@@ -83,12 +93,33 @@ impl Tables {
         bytes.ok()?.map(u64::from_be_bytes)
     }
 
+    pub(super) fn salt(&self) -> Result<Option<Salt>, StoreError> {
+        let found = guard(|| self.store.get(SALT).map(|found| found.map(|it| it.value().try_into())))?;
+        found
+            .transpose()
+            .map_err(|_| StoreError::Damaged("the salt of its write-ahead log is malformed".into()))
+    }
+
     pub(super) fn give_up(&self) {
         self.is_given_up.store(true, Ordering::Release);
     }
 
     pub(super) fn is_given_up(&self) -> bool {
         self.is_given_up.load(Ordering::Acquire)
+    }
+}
+
+impl Store for Tables {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.read(table, |reader| reader.get(key))
+    }
+
+    fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        self.checked_scan(table, visit, |reader, visit| reader.scan(first, visit))
+    }
+
+    fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        self.checked_scan(table, visit, |reader, visit| reader.scan_back(end, visit))
     }
 }
 
@@ -158,12 +189,21 @@ impl Handle {
     pub(super) fn write(
         &self,
         count: u64,
+        checkpoint: Option<&Checkpoint>,
         commit: &Commit,
         host: &[HostChange],
         merged: &mut Merged,
     ) -> Result<(), StoreError> {
         self.transact(|transaction, backend| {
             let mut tables = Transaction::on(transaction, self.layout, backend);
+            if let Some(Checkpoint { recent, salt }) = checkpoint {
+                recent.write(&mut tables)?;
+                set(
+                    &mut transaction.open_table(STORE).map_err(failed)?,
+                    SALT,
+                    salt.as_ref().map(Salt::as_slice),
+                )?;
+            }
             *merged = commit.write(&mut tables)?;
             tables.finish()?;
             // Opening a table costs a page.

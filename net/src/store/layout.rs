@@ -18,6 +18,8 @@ pub(super) const HOST: Definition = TableDefinition::new("host");
 pub(super) const STORE: Definition = TableDefinition::new("store");
 /// The key of the transaction count in that table.
 pub(super) const COUNT: &[u8] = b"count";
+/// The key of the salt in that table. It is there while the [write-ahead log](super::wal) may hold commits.
+pub(super) const SALT: &[u8] = b"wal";
 /// The table in which every release looks for the format, before it reads anything else.
 pub(super) const META: Definition = TableDefinition::new("meta");
 /// The key of the format in that table, and in the engine's own.

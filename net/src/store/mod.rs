@@ -8,10 +8,12 @@
 //! docs/format.md describes the tables of a file. The tables with an entry for each row hold packs of neighbouring
 //! entries, because redb spends time and space on each key. Files of release 0.1.0 have no packs, and opening converts them.
 //!
+//! A busy store keeps its newest small commits in a write-ahead log next to the file, until a later transaction or the closing stores them.
+//!
 //! A file that lacks a table is damaged or is not a store. The exception is a table that a later format added, such as
 //! `tree` in format 2: opening an older store creates it.
 //!
-//! **A power cut** loses what was not committed, which may include the commit in flight. A reported commit is on disk. Commits have two phases and two
+//! **A power cut** loses what was not committed, which may include the commit in flight. A reported commit is on disk. Transactions have two phases and two
 //! fsyncs, so redb always knows which of its two headers is valid. The next opening repairs the file without loss: it
 //! reads the whole file and verifies every page's checksum. A disk that ignores fsync can lose the newest commits, or
 //! in the worst case the file.
@@ -38,6 +40,7 @@ mod pack;
 mod pending;
 mod place;
 mod readers;
+mod recent;
 mod redb4;
 mod remains;
 mod rewrite;
@@ -45,6 +48,7 @@ mod side;
 mod table;
 mod transaction;
 mod upgrade;
+mod wal;
 mod writer;
 
 use std::fmt;
@@ -66,14 +70,15 @@ pub use place::{DirLock, owners_file, put_in_place, sync_folder};
 pub use remains::Remains;
 pub use rewrite::rewrite;
 pub use side::side_file;
+pub use wal::wal_file;
 pub use writer::Writer;
 
 pub(crate) use error::io_error;
 
 use disk::Disk;
-use handle::{Handle, Tables};
 use side::SideFile;
-use writer::Shared;
+use wal::Wal;
+use writer::{Shared, Snapshot};
 
 /// The newest store format that this build reads. The engine writes it into `meta`.
 pub use rejoin_core::store::STORE_FORMAT as FORMAT;
@@ -106,9 +111,7 @@ impl Default for OpenOptions {
 /// commits twice without calling [`Self::show`] in between. The next `show` makes it readable again.
 #[derive(Clone)]
 pub struct RedbStore {
-    // Fields are dropped in order, and the tables must be dropped before their handle.
-    tables: Arc<Tables>,
-    handle: Arc<Handle>,
+    snapshot: Snapshot,
     shared: Arc<Shared>,
 }
 
@@ -116,16 +119,22 @@ impl RedbStore {
     /// Opens or creates the store at a path. The snapshot includes all durable commits.
     pub fn open(path: &Path, options: &OpenOptions) -> Result<(Self, Writer), OpenError> {
         let place = path.display().to_string();
-        let on = |disk: Arc<Disk>, may_upgrade| {
+        let wal = || {
+            Wal::beside(path)
+                .map_err(|error| OpenError::NoAccess { place: place.clone(), why: error.to_string() })
+        };
+        let on = |disk: Arc<Disk>, wal, may_upgrade| {
             disk.keep_checksums(path, options.verify_bytes);
-            Self::on(Shared::open(disk, options, &place, may_upgrade)?, &place)
+            Self::on(Shared::open(disk, wal, options, &place, may_upgrade)?, &place)
         };
         let (mut store, writer) = match std::fs::metadata(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                open::create(path, |disk| on(disk, false))
+                let made = open::create(path, |disk| on(disk, Wal::default(), false))?;
+                made.0.shared.set_wal(wal()?);
+                made
             }
-            _ => on(open::claim(path)?, upgrade::has_room(path)),
-        }?;
+            _ => on(open::claim(path)?, wal()?, upgrade::has_room(path))?,
+        };
         store
             .take_side_file(&writer, SideFile::of(path))
             .map_err(|error| OpenError::Unready { place, error })?;
@@ -147,17 +156,34 @@ impl RedbStore {
 
     /// Opens a store on any redb backend. An empty backend becomes an empty store.
     ///
-    /// [`Self::open`] does the same with a file. Tests use this to inject faults.
+    /// [`Self::open`] does the same with a file, and adds a write-ahead log. Tests use this to inject faults.
     pub fn open_on(backend: impl StorageBackend, options: &OpenOptions) -> Result<(Self, Writer), OpenError> {
+        Self::on_backend(backend, Wal::default(), options)
+    }
+
+    /// Like [`Self::open_on`], with a write-ahead log on a second backend.
+    pub fn open_with_wal(
+        backend: impl StorageBackend,
+        wal: impl StorageBackend,
+        options: &OpenOptions,
+    ) -> Result<(Self, Writer), OpenError> {
+        Self::on_backend(backend, Wal::on(wal), options)
+    }
+
+    fn on_backend(
+        backend: impl StorageBackend,
+        wal: Wal,
+        options: &OpenOptions,
+    ) -> Result<(Self, Writer), OpenError> {
         let place = "the backend";
-        Self::on(Shared::open(open::claim_backend(backend, place)?, options, place, true)?, place)
+        Self::on(Shared::open(open::claim_backend(backend, place)?, wal, options, place, true)?, place)
     }
 
     fn on(shared: Arc<Shared>, place: &str) -> Result<(Self, Writer), OpenError> {
-        let (handle, tables) =
+        let snapshot =
             shared.show().map_err(|error| OpenError::Unready { place: place.to_owned(), error })?;
         let writer = Writer { shared: Arc::clone(&shared) };
-        Ok((Self { tables, handle, shared }, writer))
+        Ok((Self { snapshot, shared }, writer))
     }
 
     /// Keeps a data directory locked until this file is closed.
@@ -169,22 +195,20 @@ impl RedbStore {
     ///
     /// On an error the snapshot stays where it was.
     pub fn show(&mut self) -> Result<(), StoreError> {
-        let (handle, tables) = self.shared.show()?;
-        // The old tables must be dropped before their handle.
-        self.tables = tables;
-        self.handle = handle;
+        self.snapshot = self.shared.show()?;
         Ok(())
     }
 
     /// Returns whether this clone is no longer readable, because its pages may have been overwritten after a failed
     /// write.
     pub fn is_given_up(&self) -> bool {
-        self.handle.is_given_up() || self.tables.is_given_up()
+        self.snapshot.handle.is_given_up() || self.snapshot.tables.is_given_up()
     }
 
-    /// Returns the number of keys in a table, in constant time.
+    /// Returns the number of keys in a table. It looks up only the keys in the write-ahead log.
     pub fn count(&self, table: Table) -> Result<u64, StoreError> {
-        self.tables.count(table)
+        let Snapshot { recent, tables, .. } = &self.snapshot;
+        recent.count(&**tables, table, tables.count(table)?)
     }
 
     /// Returns the size of the file in bytes.
@@ -202,7 +226,7 @@ impl RedbStore {
 
     /// Releases the file without marking it as closed, so that the next opening verifies it.
     pub fn leave_open(self) {
-        let Self { tables, handle, shared } = self;
+        let Self { snapshot: Snapshot { tables, handle, .. }, shared } = self;
         drop(tables);
         // A handle that has failed writes no more, and so does not mark the file as closed.
         let why = StoreError::Damaged("it was found damaged".into());
@@ -221,8 +245,9 @@ impl RedbStore {
     ///
     /// A file that has grown much, and has many free pages, is compacted first.
     pub fn close(self) -> Result<(), StoreError> {
-        let Self { tables, handle, shared } = self;
+        let Self { snapshot: Snapshot { tables, handle, .. }, shared } = self;
         drop(tables);
+        let emptied = shared.close_wal();
         let ready = shared.close();
         drop(handle);
         let closed = ready.map_or(Ok(()), |ready| {
@@ -234,7 +259,7 @@ impl RedbStore {
         });
         let closed = closed.and_then(|()| shared.disk.sync_skipped().map_err(|error| io_error(&error)));
         shared.disk.close();
-        closed
+        emptied.and(closed)
     }
 }
 
@@ -251,14 +276,14 @@ impl fmt::Debug for RedbStore {
 
 impl Store for RedbStore {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
-        self.tables.read(table, |reader| reader.get(key))
+        self.snapshot.recent.get(&*self.snapshot.tables, table, key)
     }
 
     fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        self.tables.scan(table, visit, |reader, visit| reader.scan(first, visit))
+        self.snapshot.recent.scan(&*self.snapshot.tables, table, first, visit)
     }
 
     fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
-        self.tables.scan(table, visit, |reader, visit| reader.scan_back(end, visit))
+        self.snapshot.recent.scan_back(&*self.snapshot.tables, table, end, visit)
     }
 }

@@ -16,6 +16,7 @@ use redb::{
 };
 use rejoin_core::codec;
 use rejoin_core::store::{StoreError, Table};
+use tracing::warn;
 
 use super::buffered_backend::BufferedBackend;
 use super::checksums::Checksums;
@@ -24,6 +25,8 @@ use super::error::{OpenError, failed, guard, io_error};
 use super::handle::{Handle, Tables};
 use super::layout::{COUNT, Definition, FILE_FORMAT, FORMAT_KEY, HOST, Layout, META, STORE};
 use super::place::{beside, owners_file, put_in_place};
+use super::recent::Recent;
+use super::wal::{Records, Wal};
 use super::{FORMAT, OpenOptions};
 
 /// The offsets of the two commit slots. Each starts with its file format.
@@ -120,6 +123,31 @@ impl Opening {
 
     pub(super) fn tables(&self) -> Result<Arc<Tables>, StoreError> {
         self.handle.tables()
+    }
+
+    /// Returns the changes that a crash has left in the write-ahead log.
+    pub(super) fn recent(&self, wal: &Wal, place: &str) -> Result<Recent, OpenError> {
+        if self.count.is_none() || self.layout() == Layout::Plain {
+            return Ok(Recent::default());
+        }
+        let fail = |error| damaged(error, place);
+        let Some(salt) = self.tables().and_then(|tables| tables.salt()).map_err(fail)? else {
+            return Ok(Recent::default());
+        };
+        let in_wal = |why: String| format!("its write-ahead log: {why}");
+        match wal.read(&salt).map_err(|error| fail(StoreError::Io(in_wal(error.to_string()))))? {
+            Some(Records { changes, damaged_at: None }) => Ok(Recent::since(Some(salt)).with(&changes)),
+            Some(Records { damaged_at: Some(at), .. }) => {
+                Err(fail(StoreError::Damaged(in_wal(format!("the record at byte {at} has changed")))))
+            }
+            None => {
+                warn!(
+                    place,
+                    "the store was copied or moved without its .wal file, and may lack its newest writes"
+                );
+                Ok(Recent::default())
+            }
+        }
     }
 
     /// Leaves a closed file unchanged until its first transaction.

@@ -6,7 +6,7 @@
 //! verify it with its own hashes.
 
 use std::fmt;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::ops::Bound;
 use std::path::Path;
@@ -17,17 +17,23 @@ use rejoin_core::store::{Store, StoreError, Table, Visit};
 
 use super::disk::{IN_USE, MAGIC};
 use super::error::{OpenError, guard};
-use super::layout::{Bytes, Definition, HOST, Layout};
+use super::layout::{Bytes, Definition, HOST, Layout, SALT, STORE};
+use super::recent::Recent;
 use super::table::TableReader;
+use super::wal::{Records, wal_file};
 
 type ReadTable = TableReader<redb::ReadOnlyTable<Bytes, Bytes>>;
 
 /// A read-only view of a damaged store. Tables that can be opened stay readable even if others are damaged.
 pub struct Remains {
-    tables: Vec<Result<ReadTable, StoreError>>,
+    tables: Readable,
+    recent: Recent,
     host: Result<ReadTable, StoreError>,
     _database: ReadOnlyDatabase,
 }
+
+/// Indexed by table number.
+struct Readable([Result<ReadTable, StoreError>; Table::ALL.len()]);
 
 impl Remains {
     /// Opens a damaged store. The file may be in use: a concurrent commit can only make a read fail.
@@ -54,18 +60,21 @@ impl Remains {
         // Try each table in both layouts, because the table that shows the layout may be the damaged one.
         let open_in = |layout: Layout, table| open(layout.definition(table), layout.packs(table));
         let either = |table| open_in(Layout::Packed, table).or_else(|_| open_in(Layout::Plain, table));
-        let (tables, host) = (Table::ALL.map(either).into(), open(HOST, None));
-        Ok(Self { tables, host, _database: database })
+        let (tables, host) = (Readable(Table::ALL.map(either)), open(HOST, None));
+        let recent = open(STORE, None).ok().and_then(|store| recent(path, &store)).unwrap_or_default();
+        Ok(Self { tables, recent, host, _database: database })
     }
 
     /// Returns a value of the host table, if it is readable.
     pub fn host(&self, key: &[u8]) -> Option<Vec<u8>> {
         self.host.as_ref().ok()?.get(key).ok()?
     }
+}
 
-    fn table(&self, table: Table) -> Result<&ReadTable, StoreError> {
-        self.tables[table as usize].as_ref().map_err(Clone::clone)
-    }
+/// The sound records of the write-ahead log, if the store has one.
+fn recent(path: &Path, store: &ReadTable) -> Option<Recent> {
+    let salt = store.get(SALT).ok()??.try_into().ok()?;
+    Some(Recent::default().with(&Records::of(&fs::read(wal_file(path)).ok()?, &salt).changes))
 }
 
 impl fmt::Debug for Remains {
@@ -75,6 +84,26 @@ impl fmt::Debug for Remains {
 }
 
 impl Store for Remains {
+    fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
+        self.recent.get(&self.tables, table, key)
+    }
+
+    fn scan(&self, table: Table, first: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        self.recent.scan(&self.tables, table, first, visit)
+    }
+
+    fn scan_back(&self, table: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
+        self.recent.scan_back(&self.tables, table, end, visit)
+    }
+}
+
+impl Readable {
+    fn table(&self, table: Table) -> Result<&ReadTable, StoreError> {
+        self.0[table as usize].as_ref().map_err(Clone::clone)
+    }
+}
+
+impl Store for Readable {
     fn get(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>, StoreError> {
         self.table(table)?.get(key)
     }

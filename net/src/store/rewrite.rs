@@ -46,7 +46,7 @@ fn copy(old: &RedbStore, fresh: &mut FreshStore) -> Result<(), StoreError> {
             store.show()?;
         }
     }
-    let facts: Vec<HostChange> = old.handle.read(|database| {
+    let facts: Vec<HostChange> = old.snapshot.handle.read(|database| {
         let table = database.begin_read()?.open_table(HOST)?;
         let facts = table
             .iter()?

@@ -5,6 +5,8 @@
 //! last write failed, and the commit then counts as successful. If reopening fails too, the next commit retries. A
 //! store therefore recovers automatically when its disk has room again.
 //!
+//! A small commit of a busy store goes to the [write-ahead log](super::wal) instead. Any other commit is a checkpoint.
+//!
 //! A growing file is also reopened, to [round up its length](length). That is no failure, so clones stay readable.
 //! [`Readers`] says which snapshots stay readable after a failure.
 
@@ -16,12 +18,14 @@ use rejoin_core::store::{Commit, Merged, StoreError};
 
 use super::disk::Disk;
 use super::error::{OpenError, closed, io_error};
-use super::handle::{Handle, HostChange, Tables};
+use super::handle::{Checkpoint, Handle, HostChange, Tables};
 use super::layout::{HOST, Layout};
 use super::length::{self, Growth};
 use super::readers::Readers;
+use super::recent::Recent;
 use super::side::SideFile;
 use super::upgrade::upgrade;
+use super::wal::Wal;
 use super::{OpenOptions, lock, open};
 
 /// Makes commits durable.
@@ -93,13 +97,27 @@ pub(super) struct Shared {
     /// Locked only briefly.
     current: Mutex<Current>,
     /// Locked for the duration of a transaction.
-    turn: Mutex<Count>,
+    turn: Mutex<Turn>,
     side: Mutex<Option<SideFile>>,
 }
 
 struct Current {
     state: State,
     readers: Readers,
+    recent: Arc<Recent>,
+}
+
+struct Turn {
+    count: Count,
+    wal: Wal,
+}
+
+/// What a store reads. Fields are dropped in order, and the tables must be dropped before their handle.
+#[derive(Clone)]
+pub(super) struct Snapshot {
+    pub(super) recent: Arc<Recent>,
+    pub(super) tables: Arc<Tables>,
+    pub(super) handle: Arc<Handle>,
 }
 
 /// Counts the durable transactions.
@@ -134,12 +152,14 @@ impl Shared {
     /// Opens a file. With `may_upgrade`, a file in the plain layout is converted first.
     pub(super) fn open(
         disk: Arc<Disk>,
+        wal: Wal,
         options: &OpenOptions,
         place: &str,
         may_upgrade: bool,
     ) -> Result<Arc<Self>, OpenError> {
         let mut opening = open::look(&disk, options, place)?;
         let (count, was_closed) = (opening.count(), opening.was_closed());
+        let recent = Arc::new(opening.recent(&wal, place)?);
         // A file that was not closed may be damaged. It keeps its layout until the engine has checked it.
         if may_upgrade && was_closed && opening.layout() == Layout::Plain {
             drop(opening);
@@ -157,10 +177,42 @@ impl Shared {
             opening = opening.lazily();
         }
         let handle = Arc::new(opening.finish(place)?);
-        let current = Mutex::new(Current { state: State::Ready(handle), readers: Readers::default() });
-        let turn = Mutex::new(Count { all: count, since_commit: 0 });
+        let current =
+            Mutex::new(Current { state: State::Ready(handle), readers: Readers::default(), recent });
+        let turn = Mutex::new(Turn { count: Count { all: count, since_commit: 0 }, wal });
         let (options, place, growth) = (options.clone(), place.to_owned(), Growth::since(opened_bytes));
-        Ok(Arc::new(Self { disk, options, place, was_closed, growth, current, turn, side: Mutex::default() }))
+        let shared = Self { disk, options, place, was_closed, growth, current, turn, side: Mutex::default() };
+        // On a full disk the changes stay in the log, and can still be read.
+        let _ = shared.empty_wal(&mut lock(&shared.turn));
+        Ok(Arc::new(shared))
+    }
+
+    /// Gives a new store its log.
+    pub(super) fn set_wal(&self, wal: Wal) {
+        wal.remove();
+        lock(&self.turn).wal = wal;
+    }
+
+    /// Moves the changes of the log into the tables, and deletes its file.
+    fn empty_wal(&self, turn: &mut Turn) -> Result<(), StoreError> {
+        let recent = self.recent();
+        if recent.salt.is_some() {
+            self.write(turn, Some(Checkpoint { recent, salt: None }), &Commit::new(0, Vec::new()), &[])?;
+        }
+        turn.wal.remove();
+        Ok(())
+    }
+
+    /// Empties the log for the last time. If that fails, the file is not marked as closed.
+    pub(super) fn close_wal(&self) -> Result<(), StoreError> {
+        let mut turn = lock(&self.turn);
+        let emptied = self.empty_wal(&mut turn);
+        turn.wal = Wal::default();
+        emptied.inspect_err(|error| self.ready().iter().for_each(|handle| handle.retire(error.clone())))
+    }
+
+    fn recent(&self) -> Arc<Recent> {
+        Arc::clone(&lock(&self.current).recent)
     }
 
     pub(super) fn set_side_file(&self, side: SideFile) {
@@ -179,12 +231,16 @@ impl Shared {
         }
     }
 
-    /// Returns the current database and its newest snapshot, which the host reads from now on.
-    pub(super) fn show(&self) -> Result<(Arc<Handle>, Arc<Tables>), StoreError> {
+    /// Returns the newest snapshot, which the host reads from now on.
+    pub(super) fn show(&self) -> Result<Snapshot, StoreError> {
         let look = || {
-            let handle = self.ready()?;
+            let (mut recent, handle) = (self.recent(), self.ready()?);
             let tables = handle.tables()?;
-            self.mark_shown(&handle, &tables).map(|()| (handle, tables))
+            // A checkpoint on another thread may just have moved the changes into the tables.
+            if !recent.is_empty() && recent.salt != tables.salt()? {
+                recent = Arc::default();
+            }
+            self.mark_shown(&handle, &tables).map(|()| Snapshot { recent, tables, handle })
         };
         look().or_else(|_: StoreError| {
             // A transaction may just have failed. Wait for its turn, which includes reopening the file.
@@ -207,7 +263,9 @@ impl Shared {
 
     /// Waits for a running transaction, then marks the store as closed.
     pub(super) fn close(&self) -> Option<Arc<Handle>> {
-        let _turn = lock(&self.turn);
+        let mut turn = lock(&self.turn);
+        // The next user of the file owns the log.
+        turn.wal = Wal::default();
         let retired = lock(&self.current).readers.show(Weak::new());
         drop(retired);
         match self.set(State::Dead(closed())) {
@@ -221,21 +279,46 @@ impl Shared {
     }
 
     fn transact(&self, commit: &Commit, host: &[HostChange]) -> Result<Merged, StoreError> {
-        let mut count = lock(&self.turn);
+        let mut turn = lock(&self.turn);
+        // A database that has failed must be reopened first. Only then is its salt certain.
+        let may_log =
+            self.ready().is_ok_and(|handle| handle.layout == Layout::Packed && handle.check().is_ok());
+        if may_log && host.is_empty() && turn.wal.append(commit) {
+            let recent = Arc::new(self.recent().with(&commit.changes));
+            lock(&self.current).recent = recent;
+            return Ok(Merged::default());
+        }
         let is_commit = !commit.changes.is_empty() || commit.merge.is_some();
-        self.round_up(&count);
-        let handle = self.recovered(&mut count)?;
+        let checkpoint = is_commit.then(|| Checkpoint { recent: self.recent(), salt: turn.wal.next_salt() });
+        self.write(&mut turn, checkpoint, commit, host)
+    }
+
+    /// Writes a transaction of redb. Without a checkpoint, it changes only the host table.
+    fn write(
+        &self,
+        Turn { count, wal }: &mut Turn,
+        checkpoint: Option<Checkpoint>,
+        commit: &Commit,
+        host: &[HostChange],
+    ) -> Result<Merged, StoreError> {
+        let is_commit = checkpoint.is_some();
+        self.round_up(count);
+        let handle = self.recovered(count)?;
         lock(&self.current).readers.before_write(is_commit)?;
         let mut merged = Merged::default();
-        match handle.write(count.all.wrapping_add(1), commit, host, &mut merged) {
+        match handle.write(count.all.wrapping_add(1), checkpoint.as_ref(), commit, host, &mut merged) {
             Ok(()) => count.add(is_commit),
             Err(error) => {
                 self.retire(handle, &error);
                 // If reopening fails too, report the original error.
-                if self.reopen(&mut count, Some(is_commit)) != Ok(true) {
+                if self.reopen(count, Some(is_commit)) != Ok(true) {
                     return Err(error);
                 }
             }
+        }
+        if let Some(Checkpoint { salt, .. }) = checkpoint {
+            wal.restart(salt);
+            lock(&self.current).recent = Arc::new(Recent::since(salt));
         }
         Ok(merged)
     }
@@ -301,6 +384,13 @@ impl Shared {
         current.readers.set_pin(pin, stale);
         current.state = State::Ready(handle);
         Ok(stored.is_some())
+    }
+}
+
+impl Drop for Shared {
+    fn drop(&mut self) {
+        // After an error, the next opening reads the log.
+        let _ = self.close_wal();
     }
 }
 

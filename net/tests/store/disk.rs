@@ -17,6 +17,8 @@ pub(crate) enum Event {
     Started(usize),
     /// The commit with this number was reported as durable.
     Acked(usize),
+    /// An operation on another disk.
+    Elsewhere,
 }
 
 /// When the disk fails.
@@ -185,7 +187,7 @@ impl State {
                 self.used = self.used.iter().copied().filter(|block| block * BLOCK < *len).collect();
             }
             Event::Sync if self.syncs_lie => return Ok(()),
-            Event::Sync | Event::Started(_) | Event::Acked(_) => {}
+            Event::Sync | Event::Started(_) | Event::Acked(_) | Event::Elsewhere => {}
         }
         self.events.push(event);
         Ok(())

@@ -16,3 +16,4 @@ mod record;
 mod script;
 mod side;
 mod upgrade;
+mod wal;

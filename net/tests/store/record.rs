@@ -23,7 +23,7 @@ impl Record {
                 Event::Write(offset, data) => disk.write(*offset, data),
                 Event::SetLen(len) => disk.resize(*len),
                 Event::Sync => synced.push((at + 1, disk.clone())),
-                Event::Started(_) | Event::Acked(_) => {}
+                Event::Started(_) | Event::Acked(_) | Event::Elsewhere => {}
             }
         }
         Self { events, synced, range }
@@ -48,7 +48,7 @@ impl Record {
                     }
                 }
                 Event::SetLen(len) if whole => disk.resize(*len),
-                Event::Write(..) | Event::SetLen(_) | Event::Sync | Event::Started(_) | Event::Acked(_) => {}
+                _ => {}
             }
         }
         let mut range = self.range;
@@ -60,7 +60,7 @@ impl Record {
                     range = (*number, range.1.max(*number));
                     break;
                 }
-                Event::Write(..) | Event::SetLen(_) | Event::Sync => {}
+                Event::Write(..) | Event::SetLen(_) | Event::Sync | Event::Elsewhere => {}
             }
         }
         (disk, range)
