@@ -16,13 +16,17 @@ use crate::{fuzz, workspace};
 pub(crate) const SIMULATOR: &str = "cargo run --profile soak -p rejoin-sim --features planted --";
 const STORE: &str = "cargo test --quiet --test store --";
 /// The store tests to run. Each filter matches one test.
-const CRASH: &str = "crash::a_power_cut_anywhere_loses_nothing_that_was_reported";
-const FLIP: &str = "damage::a_flipped_bit_is_never_read";
-/// Amounts for one turn.
+const CRASH: [&str; 2] = [
+    "crash::a_power_cut_anywhere_loses_nothing_that_was_reported",
+    "wal::a_power_cut_anywhere_loses_nothing_that_was_reported",
+];
+const FLIP: [&str; 2] =
+    ["damage::a_flipped_bit_is_never_read", "wal::a_flipped_bit_in_the_log_is_never_read"];
+/// Amounts for one turn, and for each of these tests.
 const SCHEDULES: u64 = 5_000;
 const MIXED_SCHEDULES: u64 = 100;
-const IMAGES: u64 = 10_000;
-const FLIPS: u64 = 2_000;
+const IMAGES: u64 = 5_000;
+const FLIPS: u64 = 1_000;
 const FUZZ_SECONDS: u32 = 30;
 const FILE: &str = "soak-report.md";
 
@@ -150,31 +154,34 @@ fn seeded(top: &Path, board: &mut Board, row: Row, cases: u64, command: &str) ->
 }
 
 fn images(top: &Path, board: &mut Board) -> Result<(), String> {
-    let (line, went_well, text) = store_test(top, "REJOIN_CRASH_IMAGES", IMAGES, CRASH)?;
-    let [count] = sums(&text, [" images of "]).ok_or_else(|| failed(&line, &text))?;
-    board.add(Row::Images, count);
-    if !went_well {
-        board.found(Row::Images, &format!("`{line}` failed"));
-    }
-    Ok(())
+    let setting = format!("REJOIN_CRASH_IMAGES={IMAGES}");
+    CRASH.iter().try_for_each(|test| store_test(top, board, Row::Images, &setting, test, " images of "))
 }
 
 fn flips(top: &Path, board: &mut Board) -> Result<(), String> {
-    let (line, went_well, text) = store_test(top, "REJOIN_BIT_FLIPS", FLIPS, FLIP)?;
-    let [count] = sums(&text, [" flips: "]).ok_or_else(|| failed(&line, &text))?;
-    board.add(Row::Flips, count);
-    if !went_well {
-        board.found(Row::Flips, &format!("`{line}` failed"));
-    }
-    Ok(())
+    let setting = format!("REJOIN_BIT_FLIPS={FLIPS}");
+    FLIP.iter().try_for_each(|test| store_test(top, board, Row::Flips, &setting, test, " flips: "))
 }
 
-fn store_test(top: &Path, variable: &str, amount: u64, test: &str) -> Result<(Line, bool, String), String> {
-    let line = format!("{variable}={amount} REJOIN_SEED={} {STORE} {test} --exact --nocapture", fresh());
+/// Runs a store test, and counts the number that it prints before `mark`.
+fn store_test(
+    top: &Path,
+    board: &mut Board,
+    row: Row,
+    setting: &str,
+    test: &str,
+    mark: &str,
+) -> Result<(), String> {
+    let line = format!("{setting} REJOIN_SEED={} {STORE} {test} --exact --nocapture", fresh());
     let line = Line::parse(&line);
     println!("==> {line}");
     let (went_well, text) = line.capture(top)?;
-    Ok((line, went_well, text))
+    let [count] = sums(&text, [mark]).ok_or_else(|| failed(&line, &text))?;
+    board.add(row, count);
+    if !went_well {
+        board.found(row, &format!("`{line}` failed"));
+    }
+    Ok(())
 }
 
 fn fuzzed(top: &Path, board: &mut Board, target: &str) -> Result<(), String> {
