@@ -1,7 +1,9 @@
 //! A store on disk with its writer, for a host that waits for each commit.
 
+use std::fs::File;
 use std::path::Path;
 
+use ::redb::backends::FileBackend;
 use rejoin_benches::host;
 use rejoin_core::store::{Commit, Merged, Store, StoreError, Table, Visit};
 use rejoin_net::store::{OpenOptions, RedbStore, Writer};
@@ -17,6 +19,14 @@ impl Disk {
     /// Opens or creates the store at a path.
     pub(crate) fn open(path: &Path) -> Self {
         let (store, writer) = RedbStore::open(path, &OpenOptions::default()).expect(WORKS);
+        Self { store, writer }
+    }
+
+    /// Creates a store without a write-ahead log, so that each commit is in its file at once.
+    pub(crate) fn without_log(path: &Path) -> Self {
+        let file = File::options().read(true).write(true).create_new(true).open(path).expect(WORKS);
+        let (store, writer) =
+            RedbStore::open_on(FileBackend::new(file), &OpenOptions::default()).expect(WORKS);
         Self { store, writer }
     }
 

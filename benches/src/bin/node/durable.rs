@@ -1,6 +1,6 @@
 //! W12: durable writes. Many tasks write a row each and wait until it is on the disk; rejoin groups what waits into one
-//! commit. The bare redb gets the same rows in groups of the same size, with the same two-phase commits:
-//! once as plain keys and values, and once as the entries that rejoin's store writes for them.
+//! commit. The bare redb gets the same rows in groups of the same size, with two-phase commits:
+//! once as plain keys and values, and once as the entries that rejoin's store has for them.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -102,7 +102,7 @@ pub(crate) fn redb_in_layout(task: &Task) -> Measures {
 /// Writes the rows to a store, and compares a copy of its file after each commit with the copy before.
 fn recorded(task: &Task, folder: &Path) -> Vec<Vec<Changed>> {
     let (path, copy) = (folder.join("space.redb"), folder.join("copy.redb"));
-    let mut host = Host::over(1, Push::Off, Disk::open(&path));
+    let mut host = Host::over(1, Push::Off, Disk::without_log(&path));
     let mut tables = BTreeMap::<String, Entries>::new();
     let commit = |group| {
         put(&mut host, group);

@@ -413,16 +413,17 @@ fn durable() -> Section {
     Section {
         id: "W12",
         title: "Durable writes",
-        about: "64 tasks repeatedly write a row and wait until it is on disk. Waiting writes share one commit. redb writes \
-                only the keys and values, in groups of 64, with the same two-phase commit. `redb, same layout` writes \
-                the entries that rejoin's store writes for these groups, computed in advance. Times are wall-clock.",
+        about: "64 tasks repeatedly write a row and wait until it is on disk. Waiting writes share one commit. rejoin appends \
+                it to its [write-ahead log](decisions/storage.md#small-commits-go-to-a-write-ahead-log), and writes its redb \
+                file at checkpoints, which count too. redb writes only the keys and values, with a two-phase commit for each \
+                group of 64. `redb, same layout` does the same with the entries that rejoin's store has for these groups, \
+                computed in advance. Times are wall-clock.",
         cases: vec![Case {
             label: "group commit",
             setting: Setting { workload: "W12", rows: 20_000, batch: 64, replicas: 64, ..BASE },
             contenders: vec![node(OURS, ""), node(CLOSED, "-closed"), node("redb", "-redb"), node("redb, same layout", "-layout")],
             metrics: vec![
-                metric("writes/s", "writes/s", More, Times(0.8, "redb, same layout"))
-                    .why("the disk is idle while the 64 tasks wake and look up their keys, and while the engine signs and the store packs their rows"),
+                metric("writes/s", "writes/s", More, Times(0.8, "redb, same layout")),
                 metric("group", "rows in a commit", More, Goal::None),
             ],
         }],
