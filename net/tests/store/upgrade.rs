@@ -97,6 +97,18 @@ fn a_released_file_is_converted_in_place() {
     assert_eq!(std::fs::read_dir(&directory).unwrap().count(), 1);
 }
 
+/// Release 0.1.0 can still open such a file, and would miss the commits of a log.
+#[test]
+fn a_file_that_is_not_converted_gets_no_write_ahead_log() {
+    let mut unclosed = RELEASED.0.clone();
+    unclosed[9] |= 2;
+    let (disk, wal) = (TestDisk::new(unclosed), TestDisk::new(Vec::new()));
+    let (_store, writer) =
+        RedbStore::open_with_wal(disk.clone(), wal.clone(), &OpenOptions::default()).unwrap();
+    commits(30, 64).iter().for_each(|commit| drop(writer.commit(commit).unwrap()));
+    assert_eq!((format(disk.bytes()), wal.bytes().len()), (5, 0));
+}
+
 #[test]
 fn a_power_cut_at_any_step_of_the_conversion_loses_nothing() {
     let disk = TestDisk::new(RELEASED.0.clone());

@@ -289,6 +289,27 @@ fn a_commit_is_stored_exactly_if_it_is_reported_although_writes_fail() {
 }
 
 #[test]
+fn no_record_follows_a_checkpoint_whose_outcome_is_unknown() {
+    let (host, mut unknown) = ([(b"name".to_vec(), Some(b"x".to_vec()))], 0);
+    for n in 1.. {
+        let disks = Disks::new();
+        let (_store, writer) = disks.open().unwrap();
+        let mut model = fill(&writer, BEFORE_LOG + 1);
+        disks.0[0].fail(Fault::ChangesFrom(n));
+        if writer.commit_with(&rows(1, 1), &host).is_ok() {
+            assert_eq!(disks.killed().open().unwrap().1.host(b"name"), Ok(host[0].1.clone()));
+            break;
+        }
+        disks.0[0].fail(Fault::None);
+        match writer.commit(&rows(2, 2)).and_then(|_| model.apply(&rows(2, 2))) {
+            Ok(_) => assert!(disks.killed().contents().unwrap() == model, "change {n}"),
+            Err(_) => unknown += 1,
+        }
+    }
+    assert!(unknown > 0);
+}
+
+#[test]
 fn a_closing_whose_checkpoint_fails_is_an_error_and_loses_nothing() {
     let disks = Disks::new();
     let (store, writer) = disks.open().unwrap();
@@ -305,12 +326,13 @@ fn a_flipped_bit_in_the_log_is_never_read() {
     let (_store, writer) = disks.open().unwrap();
     let model = fill(&writer, 20);
     let [file, log] = disks.0.each_ref().map(TestDisk::bytes);
+    let blocks = log.iter().rposition(|byte| *byte != 0).unwrap() / 4096 + 1;
     let (flips, mut refused) = (setting("REJOIN_BIT_FLIPS", 400), 0);
     for flip in 0..flips {
         // Most bytes of a block are padding.
         let within = random.below([24, 200, 4096][flip % 3]);
         let mut log = log.clone();
-        log[flip / 3 % 20 * 4096 + within] ^= 1 << random.below(8);
+        log[flip / 3 % blocks * 4096 + within] ^= 1 << random.below(8);
         let damaged = Disks::of([Pages::new(&file), Pages::new(&log)]);
         match damaged.open() {
             Ok((store, _)) => assert!(contents(&store).unwrap() == model, "flip {flip}"),
@@ -327,13 +349,16 @@ fn a_flipped_bit_in_the_log_is_never_read() {
 
 #[test]
 fn a_copy_of_a_running_store_is_not_damaged_although_its_log_was_copied_later() {
-    let (disks, script) = (Disks::new(), script(24, 45, 20));
+    let (disks, script) = (Disks::new(), script(20, 45, 20));
     let (_store, writer) = disks.open().unwrap();
-    let copy = |commit| writer.commit(commit).map(|_| disks.0.each_ref().map(TestDisk::bytes)).unwrap();
+    let copy =
+        |commit: &Commit| writer.commit(commit).map(|_| disks.0.each_ref().map(TestDisk::bytes)).unwrap();
     let (copies, models) = (Vec::from_iter(script.iter().map(copy)), models(&script));
     let held = |file: &[u8], log: &[u8]| Disks::of([file, log].map(Pages::new)).contents().unwrap();
     let [file, log] = &copies[12];
-    assert!(held(file, &copies[23][1]) == models[BEFORE_LOG], "a checkpoint came between the two files");
+    let [_, later] = &copy(&rows(1, 1));
+    assert!(later[8..24] != log[8..24] && later.chunks(4096).any(|block| block[8..24] == log[8..24]));
+    assert!(held(file, later) == models[BEFORE_LOG], "a checkpoint came between the two files");
     let end = log.chunks(4096).rposition(|block| block[8..24] == log[8..24]).unwrap();
     let mixed = [&log[..(end + 1) * 4096], &copies[16][1][(end + 1) * 4096..]].concat();
     assert!(held(file, &mixed) == models[13], "commits came between two parts of the log");
