@@ -421,7 +421,12 @@ fn durable() -> Section {
         cases: vec![Case {
             label: "group commit",
             setting: Setting { workload: "W12", rows: 20_000, batch: 64, replicas: 64, ..BASE },
-            contenders: vec![node(OURS, ""), node(CLOSED, "-closed"), node("redb", "-redb"), node("redb, same layout", "-layout")],
+            contenders: vec![
+                node(OURS, ""),
+                node(CLOSED, "-closed"),
+                node("redb", "-redb"),
+                node("redb, same layout", "-layout"),
+            ],
             metrics: vec![
                 metric("writes/s", "writes/s", More, Times(0.8, "redb, same layout")),
                 metric("group", "rows in a commit", More, Goal::None),
