@@ -26,6 +26,9 @@ pub enum What {
     Engine(Event),
     /// This device or a peer lacks a feature of the space, and needs an update. Each such notice comes once.
     Outdated(Outdated),
+    /// The space's file was copied or moved without its write-ahead log, `ID.redb.wal`, so it may lack its newest writes.
+    /// Copy both files again, or sync with another device.
+    MissingWal,
 }
 
 /// A damaged file that was moved aside.

@@ -48,6 +48,8 @@ pub(crate) struct Inner {
     pub(crate) single_flight: SingleFlight,
     /// Set if the space's damaged file was quarantined during opening.
     pub(crate) quarantined: Option<Quarantined>,
+    #[cfg(not(target_family = "wasm"))]
+    pub(crate) lacks_wal: bool,
     #[cfg(feature = "document")]
     pub(crate) documents: crate::cache::Cache<rejoin_core::crdt::DocumentView>,
     pub(crate) texts: crate::cache::Cache<rejoin_core::crdt::TextView>,
@@ -223,6 +225,8 @@ impl Space {
     /// Returns what [`Space::incidents`] shows now. The first watch of a space takes about 100 kB, and this call takes none.
     pub fn past_incidents(&self) -> Vec<Incident> {
         let first = self.0.quarantined.iter().map(|it| What::Quarantined(it.clone()));
+        #[cfg(not(target_family = "wasm"))]
+        let first = first.chain(self.0.lacks_wal.then_some(What::MissingWal));
         let mut incidents: Vec<Incident> = first.map(|what| Incident { number: 0, what }).collect();
         let before = incidents.len() as u64;
         for (number, event) in self.0.replica.events() {

@@ -233,6 +233,7 @@ fn in_words(event: &Value) -> String {
             format!("Warning: {}", phrases::node_is_full(limit, waiting))
         }
         "outdated" => format!("Warning: {}", text("text")),
+        "missing-wal" => format!("Warning: {}", missing_wal(text("space"))),
         "refused" => format!("Waiting for a turn at {}: {}", text("peer"), text("why")),
         "quarantined" => format!(
             "The file of {} was damaged ({}). It was moved to {}, and the data is fetched again from peers; run `rejoin doctor` for details.",
@@ -311,11 +312,19 @@ pub(crate) fn incidents(spaces: &[Space]) -> Vec<String> {
                     "two copies of {name} wrote under the id {replica}: the conflicts are resolved, and \
                      `rejoin lost {name}` lists the writes that lost"
                 )),
+                What::MissingWal => said.push(missing_wal(name)),
                 _ => {}
             }
         }
     }
     said
+}
+
+fn missing_wal(space: &str) -> String {
+    format!(
+        "the store of {space} was copied or moved without its .wal file, so it may lack its newest writes: \
+         copy both files again, or sync with another device"
+    )
 }
 
 fn describe(space: &str, what: &What) -> Value {
@@ -350,6 +359,7 @@ fn describe(space: &str, what: &What) -> Value {
             (event["event"], event["space"]) = ("outdated".into(), space.into());
             event
         }
+        What::MissingWal => json!({ "event": "missing-wal", "space": space }),
         What::Engine(Event::Diverged { .. }) => json!({ "event": "diverged", "space": space }),
         other => json!({ "event": "other", "space": space, "what": format!("{other:?}") }),
     }

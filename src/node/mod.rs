@@ -361,6 +361,8 @@ impl Node {
         let beside = self.0.settings.shelf.as_ref().is_some_and(HostStorage::is_kept_elsewhere);
         let Opened { storage, committer, facts, lineage, lease, derived_is_sound, .. } =
             self.open_store(id)?;
+        #[cfg(not(target_family = "wasm"))]
+        let lacks_wal = matches!(&storage, rejoin_net::replica::Storage::Disk(store) if store.lacks_wal());
         let facts = Arc::new(facts);
         known.iter().try_for_each(|(name, value)| facts.set(name, value))?;
         let name = facts.get(fact::NAME)?.and_then(|name| String::from_utf8(name).ok());
@@ -402,6 +404,8 @@ impl Node {
             file: self.file(&id).and_then(|path| Some((std::path::absolute(path).ok()?, lineage))),
             single_flight: Default::default(),
             quarantined,
+            #[cfg(not(target_family = "wasm"))]
+            lacks_wal,
             #[cfg(feature = "document")]
             documents: crate::cache::Cache::new(self.0.settings.document_memory),
             texts: crate::cache::Cache::new(crate::cache::BYTES),

@@ -5,7 +5,7 @@ use std::fs;
 use std::process::Command;
 
 use rejoin::core::store::{Commit, Table};
-use rejoin::net::store::{OpenOptions, RedbStore};
+use rejoin::net::store::{OpenOptions, RedbStore, wal_file};
 use serde_json::{Value, json};
 
 use crate::shapes::check;
@@ -67,6 +67,24 @@ fn assert_rows(home: &Home, keys: impl Iterator<Item = usize>) {
         expected += 1;
     }
     assert_eq!(map.len(), expected, "nothing else is there");
+}
+
+#[test]
+fn a_store_that_is_copied_without_its_write_ahead_log_says_so() {
+    let home = Home::with_space("board");
+    let serving = home.serve(&[]);
+    (0..12).for_each(|n| drop(import(&home, n..n + 1).fine()));
+    serving.process.kill();
+    let [whole, asked, served] = [(); 3].map(|()| copied(&home));
+    for copy in [&asked, &served] {
+        fs::remove_file(wal_file(&copy.file())).expect("the crash has left a log");
+    }
+    let warns = |home: &Home| home.run(&["spaces"]).err.contains("without its .wal file");
+    assert!(warns(&asked) && !warns(&whole));
+    assert_rows(&whole, 0..12);
+    let serving = served.serve(&[]);
+    assert_eq!(event(&serving, "missing-wal")["space"], "board");
+    serving.stop();
 }
 
 #[test]

@@ -224,6 +224,12 @@ impl RedbStore {
         self.shared.was_closed
     }
 
+    /// Returns whether the store needed its [write-ahead log](wal_file) at the opening, and that file was missing.
+    /// The store may lack its newest commits then.
+    pub fn lacks_wal(&self) -> bool {
+        self.shared.lacks_wal
+    }
+
     /// Releases the file without marking it as closed, so that the next opening verifies it.
     pub fn leave_open(self) {
         let Self { snapshot: Snapshot { tables, handle, .. }, shared } = self;

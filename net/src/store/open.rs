@@ -125,18 +125,18 @@ impl Opening {
         self.handle.tables()
     }
 
-    /// Returns the changes that a crash has left in the write-ahead log.
-    pub(super) fn recent(&self, wal: &Wal, place: &str) -> Result<Recent, OpenError> {
+    /// Returns the changes that a crash has left in the write-ahead log, or `None` if its file is missing.
+    pub(super) fn recent(&self, wal: &Wal, place: &str) -> Result<Option<Recent>, OpenError> {
         if self.count.is_none() || self.layout() == Layout::Plain {
-            return Ok(Recent::default());
+            return Ok(Some(Recent::default()));
         }
         let fail = |error| damaged(error, place);
         let Some(salt) = self.tables().and_then(|tables| tables.salt()).map_err(fail)? else {
-            return Ok(Recent::default());
+            return Ok(Some(Recent::default()));
         };
         let in_wal = |why: String| format!("its write-ahead log: {why}");
         match wal.read(&salt).map_err(|error| fail(StoreError::Io(in_wal(error.to_string()))))? {
-            Some(Records { changes, damaged_at: None }) => Ok(Recent::since(Some(salt)).with(&changes)),
+            Some(Records { changes, damaged_at: None }) => Ok(Some(Recent::since(Some(salt)).with(&changes))),
             Some(Records { damaged_at: Some(at), .. }) => {
                 Err(fail(StoreError::Damaged(in_wal(format!("the record at byte {at} has changed")))))
             }
@@ -145,7 +145,7 @@ impl Opening {
                     place,
                     "the store was copied or moved without its .wal file, and may lack its newest writes"
                 );
-                Ok(Recent::default())
+                Ok(None)
             }
         }
     }

@@ -93,6 +93,7 @@ pub(super) struct Shared {
     place: String,
     /// Whether the file had been closed cleanly before the first opening.
     pub(super) was_closed: bool,
+    pub(super) lacks_wal: bool,
     growth: Growth,
     /// Locked only briefly.
     current: Mutex<Current>,
@@ -159,7 +160,8 @@ impl Shared {
     ) -> Result<Arc<Self>, OpenError> {
         let mut opening = open::look(&disk, options, place)?;
         let (count, was_closed) = (opening.count(), opening.was_closed());
-        let recent = Arc::new(opening.recent(&wal, place)?);
+        let recent = opening.recent(&wal, place)?;
+        let (lacks_wal, recent) = (recent.is_none(), Arc::new(recent.unwrap_or_default()));
         // A file that was not closed may be damaged. It keeps its layout until the engine has checked it.
         if may_upgrade && was_closed && opening.layout() == Layout::Plain {
             drop(opening);
@@ -181,7 +183,17 @@ impl Shared {
             Mutex::new(Current { state: State::Ready(handle), readers: Readers::default(), recent });
         let turn = Mutex::new(Turn { count: Count { all: count, since_commit: 0 }, wal });
         let (options, place, growth) = (options.clone(), place.to_owned(), Growth::since(opened_bytes));
-        let shared = Self { disk, options, place, was_closed, growth, current, turn, side: Mutex::default() };
+        let shared = Self {
+            disk,
+            options,
+            place,
+            was_closed,
+            lacks_wal,
+            growth,
+            current,
+            turn,
+            side: Mutex::default(),
+        };
         // On a full disk the changes stay in the log, and can still be read.
         let _ = shared.empty_wal(&mut lock(&shared.turn));
         Ok(Arc::new(shared))
