@@ -60,6 +60,16 @@ fn a_series_kills_the_entries_of_deltas_that_were_known() {
     assert_eq!((reader.stats().deltas_from_gossip, values(&reader, 0).len()), (12, 1));
 }
 
+/// These deltas are applied again after the merge. If it brings a fork, only the first ones may fit.
+#[test]
+fn a_series_that_arrives_during_a_merge_keeps_every_entry() {
+    let (mut pair, _) = merging::merging();
+    let reader = &mut pair.engines[1];
+    gossip::backlog(reader, &gossip::chain_in_rows(3, core::iter::repeat_n(7, 12)));
+    let puts = reader.space.intake.concurrent.iter().map(|received| received.delta.puts.len());
+    assert_eq!(Vec::from_iter(puts), [1; 12]);
+}
+
 #[test]
 fn a_revocation_restores_an_entry_that_a_series_has_overwritten() {
     let mut pair = Pair::new([1, 2].map(|number| closed::member(number, 1 << 20, &[1, 2])));
