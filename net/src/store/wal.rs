@@ -173,7 +173,10 @@ impl Tail {
             // An fsync is slower after a write to unallocated space, so the file grows in few steps.
             let after = (end + BLOCK).next_power_of_two();
             file.set_len(after as u64)?;
-            file.write(before as u64, &vec![0; after - before])?;
+            // Linux caches a large write in large pages, and would count a whole one as written for each record.
+            for block in (before..after).step_by(BLOCK) {
+                file.write(block as u64, &[0; BLOCK][..BLOCK.min(after - block)])?;
+            }
         }
         let close_at =
             |offset: usize| file.write(offset as u64, &self::record(&self.salt, &Changes::default()));

@@ -180,6 +180,20 @@ fn a_small_commit_of_a_busy_store_takes_one_fsync_until_the_log_is_full() {
     }
 }
 
+/// Regression: the log was filled with zeros in large writes. Linux then counted about 350 kB as written for each small commit.
+#[test]
+fn a_log_of_small_commits_is_written_in_single_blocks() {
+    let disks = Disks::new();
+    let (_store, writer) = disks.open().unwrap();
+    (0..BEFORE_LOG + 20).for_each(|_| drop(writer.commit(&rows(1, 10)).unwrap()));
+    let events = disks.0[1].state().events.clone();
+    let writes = events.iter().filter_map(|event| match event {
+        Event::Write(_, bytes) => Some(bytes.len()),
+        _ => None,
+    });
+    assert_eq!(writes.max(), Some(4096));
+}
+
 /// Tests power cuts of a script, and of the openings after them. Returns a description of each wrong image.
 fn wrong_images(images: usize, seed: u64, log_lies: bool) -> Vec<String> {
     let (script, disks, mut random) = (script(60, seed, 19), Disks::new(), Random(seed));
