@@ -302,11 +302,13 @@ async fn tell_full(node: &Node, reader: Reader) {
 pub(crate) fn incidents(spaces: &[Space]) -> Vec<String> {
     let mut said = Vec::new();
     for space in spaces {
-        let name = space.name();
-        for Incident { what, .. } in space.past_incidents() {
+        let (name, incidents) = (space.name(), space.past_incidents());
+        let lacks_wal = incidents.iter().any(|incident| matches!(incident.what, What::MissingWal));
+        let intact = if lacks_wal { "" } else { "its data is intact, and " };
+        for Incident { what, .. } in incidents {
             match what {
                 What::Engine(Event::NewIncarnation { .. }) => said.push(format!(
-                    "the store of {name} was moved or restored, so it is a copy: its data is intact, and it writes under a new id from now on"
+                    "the store of {name} was moved or restored, so it is a copy: {intact}it writes under a new id from now on"
                 )),
                 What::Engine(Event::Fork { replica }) => said.push(format!(
                     "two copies of {name} wrote under the id {replica}: the conflicts are resolved, and \

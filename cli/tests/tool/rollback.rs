@@ -69,21 +69,51 @@ fn assert_rows(home: &Home, keys: impl Iterator<Item = usize>) {
     assert_eq!(map.len(), expected, "nothing else is there");
 }
 
-#[test]
-fn a_store_that_is_copied_without_its_write_ahead_log_says_so() {
+/// A store with one row for each commit, whose node was killed. The newest rows are only in its write-ahead log.
+fn killed_after(commits: usize) -> Home {
     let home = Home::with_space("board");
     let serving = home.serve(&[]);
-    (0..12).for_each(|n| drop(import(&home, n..n + 1).fine()));
+    (0..commits).for_each(|n| drop(import(&home, n..n + 1).fine()));
     serving.process.kill();
+    home
+}
+
+/// Regression: the same command also said that the data of the copy was intact.
+#[test]
+fn a_store_that_is_copied_without_its_write_ahead_log_says_so() {
+    let home = killed_after(12);
     let [whole, asked, served] = [(); 3].map(|()| copied(&home));
     for copy in [&asked, &served] {
         fs::remove_file(wal_file(&copy.file())).expect("the crash has left a log");
     }
-    let warns = |home: &Home| home.run(&["spaces"]).err.contains("without its .wal file");
-    assert!(warns(&asked) && !warns(&whole));
+    let says = |home: &Home| {
+        let said = home.run(&["spaces"]).err;
+        ["it is a copy", "without its .wal file", "its data is intact"].map(|words| said.contains(words))
+    };
+    assert_eq!([says(&asked), says(&whole)], [[true, true, false], [true, false, true]]);
     assert_rows(&whole, 0..12);
     let serving = served.serve(&[]);
     assert_eq!(event(&serving, "missing-wal")["space"], "board");
+    serving.stop();
+}
+
+#[test]
+fn a_damaged_write_ahead_log_is_quarantined_with_its_store_and_salvaged() {
+    let home = killed_after(20);
+    let mut log = fs::read(wal_file(&home.file())).expect("the crash has left a log");
+    log[30] ^= 1;
+    fs::write(wal_file(&home.file()), &log).expect("written");
+    home.refused(&["export", "board"], DAMAGED, "damaged");
+    let serving = home.serve(&[]);
+    let aside = event(&serving, "quarantined")["file"].as_str().expect("a path").to_owned();
+    assert_eq!(home.json(&["status"])["quarantined"], json!([aside]));
+    // The new store starts a log of its own, under the name that the damaged one had.
+    (100..112).for_each(|n| drop(import(&home, n..n + 1).fine()));
+    assert!(fs::read(wal_file(aside.as_ref())).expect("the log is kept") == log);
+    home.json(&["salvage", &aside, "--alone"]);
+    let map = home.json(&["export", "board/m"]);
+    let lost = (0..20).filter(|n| map.get(format!("k{n:06}")).is_none());
+    assert_eq!(lost.count(), 1, "only the damaged record is lost: {map}");
     serving.stop();
 }
 
