@@ -10,6 +10,14 @@ use rejoin_net::store::{OpenOptions, RedbStore, Writer};
 
 pub(crate) const WORKS: &str = "the disk works";
 
+/// The size of a file, or of all files in a folder.
+pub(crate) fn bytes(path: &Path) -> u64 {
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.map(|entry| bytes(&entry.expect(WORKS).path())).sum(),
+        Err(_) => std::fs::metadata(path).expect(WORKS).len(),
+    }
+}
+
 pub(crate) struct Disk {
     store: RedbStore,
     writer: Writer,

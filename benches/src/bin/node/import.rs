@@ -1,7 +1,6 @@
 //! Fills the store of a node as `rejoin import` does, from rows that are parsed already.
 
 use std::collections::VecDeque;
-use std::path::Path;
 use std::time::Instant;
 
 use rejoin::Node;
@@ -9,7 +8,7 @@ use rejoin_benches::measure::Measures;
 use rejoin_benches::program::Task;
 use rejoin_benches::rows::rows;
 
-use crate::disk::WORKS;
+use crate::disk::{WORKS, bytes};
 use crate::{begin, text};
 
 /// Transactions that may wait for the disk, as in the command.
@@ -45,12 +44,4 @@ pub(crate) async fn run(task: &Task) -> Measures {
     assert_eq!(space.status().expect(WORKS).rows, task.rows as u64, "rows were lost");
     node.close().await.expect(WORKS);
     Measures::default().with("s", start.elapsed().as_secs_f64()).with("files", bytes(folder.path()) as f64)
-}
-
-/// The size of a file, or of all files in a folder.
-fn bytes(path: &Path) -> u64 {
-    match std::fs::read_dir(path) {
-        Ok(entries) => entries.map(|entry| bytes(&entry.expect(WORKS).path())).sum(),
-        Err(_) => std::fs::metadata(path).expect(WORKS).len(),
-    }
 }

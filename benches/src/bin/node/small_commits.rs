@@ -1,22 +1,34 @@
-//! The heap of a node in memory whose writes are one commit each, for "Size of the log" in docs/limits.md.
+//! The heap of a node whose writes are one commit each, for "Size of the log" in docs/limits.md.
 
 use rejoin::Node;
 use rejoin_benches::measure::{Measures, heap};
 use rejoin_benches::program::Task;
 use rejoin_benches::rows::rows;
 
+use crate::disk::bytes;
 use crate::{begin, text};
 
-const WORKS: &str = "a node in memory works";
+const WORKS: &str = "the node works";
 
-/// Writes to the task's rows in turn. Without rows, it increments a counter.
-pub(crate) async fn run(task: &Task, has_full_log: bool) -> Measures {
-    let all = rows(task.rows, task.values);
+pub(crate) async fn on_disk(task: &Task) -> Measures {
+    let folder = tempfile::tempdir().expect(WORKS);
+    let node = Node::builder(folder.path().join("node")).offline(true).open().await.expect(WORKS);
+    let measures = write(task, &node).await;
+    node.close().await.expect(WORKS);
+    measures.with("files MB", bytes(folder.path()) as f64 / 1e6)
+}
+
+pub(crate) async fn in_memory(task: &Task, has_full_log: bool) -> Measures {
     // Any size other than the default keeps the log from being shortened.
     let builder = Node::memory_builder().log_bytes((8 << 20) + u64::from(has_full_log));
-    let node = builder.open().await.expect(WORKS);
+    write(task, &builder.open().await.expect(WORKS)).await
+}
+
+/// Writes to the task's rows in turn. Without rows, it increments a counter.
+async fn write(task: &Task, node: &Node) -> Measures {
+    let all = rows(task.rows, task.values);
     let before = heap();
-    let space = begin(&node).await;
+    let space = begin(node).await;
     let (map, counter) = (space.map::<String, String>("m"), space.counter("c"));
     let (mut rows, mut most) = (all.iter().cycle(), 0.0_f64);
     for number in 0..task.writes {
