@@ -6,11 +6,11 @@
 
 use alloc::vec::Vec;
 use core::arch::x86_64::{
-    __m256i, _mm256_add_epi32 as add, _mm256_blendv_epi8, _mm256_cmpeq_epi32,
-    _mm256_extract_epi64 as extract, _mm256_or_si256, _mm256_permute2x128_si256, _mm256_set1_epi32,
-    _mm256_setr_epi32, _mm256_setr_epi64x, _mm256_shuffle_epi8, _mm256_slli_epi32, _mm256_srli_epi32,
-    _mm256_unpackhi_epi32, _mm256_unpackhi_epi64, _mm256_unpacklo_epi32, _mm256_unpacklo_epi64,
-    _mm256_xor_si256 as xor,
+    __m256i, _mm256_add_epi32 as add, _mm256_and_si256 as and, _mm256_blendv_epi8 as blend,
+    _mm256_cmpeq_epi32 as equal, _mm256_extract_epi64 as extract, _mm256_or_si256, _mm256_permute2x128_si256,
+    _mm256_set1_epi32, _mm256_setr_epi32, _mm256_setr_epi64x, _mm256_shuffle_epi8, _mm256_slli_epi32,
+    _mm256_srli_epi32, _mm256_unpackhi_epi32, _mm256_unpackhi_epi64, _mm256_unpacklo_epi32,
+    _mm256_unpacklo_epi64, _mm256_xor_si256 as xor,
 };
 use core::array::from_fn;
 use core::hint::black_box;
@@ -48,14 +48,14 @@ const ROOT: u32 = 8;
 /// Eight words, each for all lanes.
 type Words = [__m256i; 8];
 
-/// The input of one compression in one lane.
-struct Block<'a> {
-    bytes: &'a [u8; BLOCK],
+/// The input of one compression: a block for each lane.
+struct Blocks<'a> {
+    bytes: [&'a [u8; BLOCK]; LANES],
     /// The bytes after this many are zeros.
-    length: usize,
-    /// The number of its chunk in the message.
-    chunk: usize,
-    flags: u32,
+    lengths: __m256i,
+    /// The number of the block's chunk in its message.
+    chunks: __m256i,
+    flags: __m256i,
 }
 
 /// A message that is being hashed.
@@ -98,7 +98,13 @@ fn in_lanes<const N: usize>(count: usize, write: &mut dyn FnMut(&mut Vec<u8>)) -
                 }
             }
         }
-        state = compress(state, |at| lanes[at].block());
+        let blocks = Blocks {
+            bytes: lanes.each_ref().map(Lane::block),
+            lengths: vector(lanes.each_ref().map(|lane| word((lane.length - lane.done).min(BLOCK)))),
+            chunks: all(0),
+            flags: vector(lanes.each_ref().map(Lane::flags)),
+        };
+        state = compress(state, blocks);
         for (lane, words) in lanes.iter_mut().zip(transpose(state)) {
             lane.done += BLOCK;
             hashes[lane.number] = cut(&store(words));
@@ -129,15 +135,20 @@ impl Lane {
     }
 
     #[inline]
-    fn block(&self) -> Block<'_> {
-        let rest = self.length - self.done;
-        Block {
-            bytes: self.bytes[self.done..].first_chunk().expect("zeros follow the message"),
-            length: rest.min(BLOCK),
-            chunk: 0,
-            flags: u32::from(self.done == 0) * CHUNK_START + u32::from(rest <= BLOCK) * (CHUNK_END | ROOT),
-        }
+    fn block(&self) -> &[u8; BLOCK] {
+        self.bytes[self.done..].first_chunk().expect("zeros follow the message")
     }
+
+    #[inline]
+    fn flags(&self) -> u32 {
+        u32::from(self.done == 0) * CHUNK_START
+            + u32::from(self.length <= self.done + BLOCK) * (CHUNK_END | ROOT)
+    }
+}
+
+#[inline]
+fn word(number: usize) -> u32 {
+    u32::try_from(number).expect("messages are short")
 }
 
 /// Hashes messages of any length together. Returns `None` without AVX2, or if their chunks are too few to fill the lanes.
@@ -204,24 +215,24 @@ fn hash_nodes(nodes: &[Node<'_>]) -> Vec<[u8; 32]> {
         // Spare lanes repeat the first node.
         let lanes: [&Node<'_>; LANES] = from_fn(|lane| &nodes[*group.get(lane).unwrap_or(&group[0])]);
         let lasts = lanes.map(|node| node.bytes.len().saturating_sub(1) / BLOCK);
-        let mut ends = [[0; BLOCK]; LANES];
-        for ((end, node), last) in ends.iter_mut().zip(lanes).zip(lasts) {
-            end[..node.bytes.len() - last * BLOCK].copy_from_slice(&node.bytes[last * BLOCK..]);
+        let (mut wholes, mut ends, mut end_lengths) = ([&[][..]; LANES], [[0; BLOCK]; LANES], [0; LANES]);
+        for lane in 0..LANES {
+            let (whole, end) = lanes[lane].bytes.split_at(lasts[lane] * BLOCK);
+            ends[lane][..end.len()].copy_from_slice(end);
+            (wholes[lane], end_lengths[lane]) = (whole.as_chunks().0, word(end.len()));
         }
+        let (last_steps, chunks) = (vector(lasts.map(word)), vector(lanes.map(|node| word(node.chunk))));
+        let (mut flags, last_flags) =
+            (vector(lanes.map(|node| node.flags[0])), vector(lanes.map(|node| node.flags[1])));
         let mut state = [all(0); 8];
         for step in 0..=lasts.into_iter().max().unwrap_or(0) {
             // A lane that has passed its last block repeats it. That result is not used.
-            state = compress(state, |lane| {
-                let Node { bytes, chunk, flags: [first, last] } = *lanes[lane];
-                let flags = u32::from(step == 0) * first;
-                match bytes.as_chunks().0.get(step).filter(|_| step < lasts[lane]) {
-                    Some(bytes) => Block { bytes, length: BLOCK, chunk, flags },
-                    None => {
-                        let length = bytes.len() - lasts[lane] * BLOCK;
-                        Block { bytes: &ends[lane], length, chunk, flags: flags | last }
-                    }
-                }
-            });
+            let bytes = from_fn(|lane| wholes[lane].get(step).unwrap_or(&ends[lane]));
+            let is_last = equal(last_steps, all(word(step)));
+            let lengths = blend(all(word(BLOCK)), vector(end_lengths), is_last);
+            flags = _mm256_or_si256(flags, and(last_flags, is_last));
+            state = compress(state, Blocks { bytes, lengths, chunks, flags });
+            flags = all(0);
             if lasts.contains(&step) {
                 let done = group.iter().zip(transpose(state)).zip(lasts).filter(|(_, last)| *last == step);
                 done.for_each(|((number, words), _)| values[*number] = store(words));
@@ -234,27 +245,22 @@ fn hash_nodes(nodes: &[Node<'_>]) -> Vec<[u8; 32]> {
 /// Hashes the next block of each lane. Takes and returns the chaining values.
 #[inline]
 #[target_feature(enable = "avx2")]
-fn compress<'a>(state: Words, block_of: impl Fn(usize) -> Block<'a>) -> Words {
+fn compress(state: Words, Blocks { bytes, lengths, chunks, flags }: Blocks<'_>) -> Words {
     let mut halves = [[all(0); 8]; 2];
-    let (mut is_later, mut chunks, mut lengths, mut flags) = ([0; LANES], [0; LANES], [0; LANES], [0; LANES]);
-    let word = |number: usize| u32::try_from(number).expect("messages are short");
-    for at in 0..LANES {
-        let block = block_of(at);
-        let bytes = block.bytes.as_chunks().0;
-        (halves[0][at], halves[1][at]) = (load(&bytes[0]), load(&bytes[1]));
-        (is_later[at], flags[at]) = (u32::from(block.flags & (CHUNK_START | PARENT) == 0), block.flags);
-        (chunks[at], lengths[at]) = (word(block.chunk), word(block.length));
+    for (at, block) in bytes.into_iter().enumerate() {
+        let block = block.as_chunks().0;
+        (halves[0][at], halves[1][at]) = (load(&block[0]), load(&block[1]));
     }
     let message = [transpose(halves[0]), transpose(halves[1])];
-    let (message, is_first) = (message.as_flattened(), _mm256_cmpeq_epi32(vector(is_later), all(0)));
+    let (message, is_later) = (message.as_flattened(), equal(and(flags, all(CHUNK_START | PARENT)), all(0)));
     let mut words = [all(0); 16];
     for at in 0..8 {
-        words[at] = _mm256_blendv_epi8(state[at], all(IV[at]), is_first);
+        words[at] = blend(all(IV[at]), state[at], is_later);
     }
     for at in 0..4 {
         words[8 + at] = all(IV[at]);
     }
-    (words[12], words[14], words[15]) = (vector(chunks), vector(lengths), vector(flags));
+    (words[12], words[14], words[15]) = (chunks, lengths, flags);
     // Without `black_box`, the compiler emits twice as many shuffles.
     let [by_16, by_8] = black_box(ROTATIONS.map(|[a, b, c, d]| vector([a, b, c, d, a, b, c, d])));
     // The specification's function G. Each step runs on four columns or diagonals, so the processor can overlap them.
