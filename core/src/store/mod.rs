@@ -11,7 +11,7 @@
 
 pub(crate) mod changed_keys;
 mod changes;
-mod dot_map;
+pub(crate) mod dot_map;
 mod filter;
 pub(crate) mod format;
 mod hash_table;
