@@ -5,6 +5,12 @@
 
 use alloc::vec::Vec;
 
+/// A list that usually has at most one item, and then needs no allocation. A page saves the code instead.
+#[cfg(not(target_family = "wasm"))]
+pub(crate) type Few<T> = smallvec::SmallVec<T, 1>;
+#[cfg(target_family = "wasm")]
+pub(crate) type Few<T> = Vec<T>;
+
 /// Like `collect`, but inserts the items one by one.
 pub(crate) fn gather<C: Default + Extend<T>, T>(items: impl IntoIterator<Item = T>) -> C {
     let mut all = C::default();

@@ -132,7 +132,7 @@ impl Engine<MemoryStore> {
             vouched: true,
             device: DeviceKey([0; 32]),
             nonce: Nonce([0; 16]),
-            replaces: Vec::new(),
+            replaces: Default::default(),
         };
         match self.space.apply_received(now, &mut VecDeque::from([received]), true, None) {
             Ok(Applied::Done(1)) => Ok(()),

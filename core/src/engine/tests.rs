@@ -520,7 +520,7 @@ fn a_fork_after_the_hello_is_detected_before_the_bulk_commits() {
     space
         .read_log(0, &mut |LogRecord { delta, previous, signature, .. }| {
             let bytes = delta.encode();
-            let (chain, replaces) = (delta.chain(&space.id, &previous, &bytes), Vec::new());
+            let (chain, replaces) = (delta.chain(&space.id, &previous, &bytes), Default::default());
             heard.push_back(Received {
                 delta,
                 bytes,

@@ -367,7 +367,7 @@ impl<S: Store> Space<S> {
         self.stats.deltas_written += 1;
         if is_concurrent_to_merge {
             let (delta, bytes) = (Delta::decode(&bytes).expect("a local delta is valid"), bytes.clone());
-            let (signature, vouched, replaces) = (Some(signature), false, Vec::new());
+            let (signature, vouched, replaces) = (Some(signature), false, Default::default());
             self.intake.concurrent.push(Received {
                 delta,
                 bytes,

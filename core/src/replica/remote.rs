@@ -10,6 +10,7 @@ use alloc::vec::Vec;
 
 use crate::boundary::{Event, Now};
 use crate::clock::Timestamp;
+use crate::gather::Few;
 use crate::id::{Chain, DeviceKey, Dot, ReplicaId, cut};
 use crate::identity::{SignedHash, signed_head};
 use crate::limits::GATHERED_BYTES;
@@ -355,7 +356,7 @@ impl<S: Store> Space<S> {
         rule: impl FnOnce(&mut MergeTarget<'_, S>) -> Result<T, StoreError>,
     ) -> Result<T, StoreError> {
         let Self { overlay, heads, forks, .. } = self;
-        let mut target = MergeTarget { overlay, heads, forks, killed, replaced: None, changed: Vec::new() };
+        let mut target = MergeTarget { overlay, heads, forks, killed, replaced: None, changed: Few::new() };
         let result = rule(&mut target)?;
         let rows = &target.overlay.changes().rows;
         self.stats.concurrent_rows +=
@@ -373,7 +374,7 @@ pub(crate) struct MergeTarget<'a, S> {
     /// The row of a delta's only put. The delta's first kill is usually the entry that the put replaces.
     replaced: Option<RowKey>,
     /// The numbers of the changed rows, with repetitions.
-    changed: Vec<u32>,
+    changed: Few<u32>,
 }
 
 impl<S: Store> Holder for MergeTarget<'_, S> {
@@ -411,11 +412,11 @@ impl<S: Store> Holder for MergeTarget<'_, S> {
         };
         let Some((row, entry)) = removed else { return Ok(()) };
         self.changed.push(row);
-        let key = self.overlay.changes().rows.key(row).clone();
         if self.forks.suspects.contains(&dot.replica) || self.heads.is_forked(&dot.replica) {
+            let key = self.overlay.changes().rows.key(row).clone();
             self.forks.keep(self.overlay, &key, &entry, how)?;
         }
-        self.killed.iter_mut().for_each(|killed| killed.push(&key, &entry));
+        self.killed.iter_mut().for_each(|killed| killed.push(self.overlay.changes().rows.key(row), &entry));
         Ok(())
     }
 }

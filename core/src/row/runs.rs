@@ -16,18 +16,19 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::codec::{BoundedVec, number};
 use crate::error::CodecError;
+use crate::gather::Few;
 use crate::id::{Dot, ReplicaId};
 use crate::limits::CHUNK_RUNS;
 use crate::row::stored::take_array;
 
 /// A set of seqs of one replica, as sorted runs `(first, last)` that neither touch nor overlap.
 #[derive(Clone, PartialEq, Eq, Default, Hash)]
-pub struct Runs(Vec<(u64, u64)>);
+pub struct Runs(Few<(u64, u64)>);
 
 impl Runs {
     /// The run `first..=last`.
     pub fn from_range(first: u64, last: u64) -> Self {
-        if first <= last { Self(alloc::vec![(first, last)]) } else { Self::default() }
+        if first <= last { Self([(first, last)].into()) } else { Self::default() }
     }
 
     /// Adds a seq. Cheap at the end, where ordered input goes.
@@ -98,7 +99,7 @@ impl Runs {
         })
     }
 
-    fn from_pairs(mut runs: Vec<(u64, u64)>) -> Result<Self, &'static str> {
+    fn from_pairs(mut runs: Few<(u64, u64)>) -> Result<Self, &'static str> {
         let mut next = 0_u64;
         for run in &mut runs {
             let (gap, extra) = *run;
@@ -137,7 +138,7 @@ impl Serialize for Runs {
 impl<'de> Deserialize<'de> for Runs {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let pairs = BoundedVec::<_, CHUNK_RUNS>::deserialize(deserializer)?;
-        Self::from_pairs(pairs.into_vec()).map_err(de::Error::custom)
+        Self::from_pairs(pairs.iter().copied().collect()).map_err(de::Error::custom)
     }
 }
 
@@ -217,7 +218,7 @@ impl DotRuns {
             if previous.replace(replica) >= Some(replica) {
                 return Err(CodecError::NotCanonical);
             }
-            let mut pairs = Vec::with_capacity(count);
+            let mut pairs = Few::with_capacity(count);
             for _ in 0..count {
                 pairs.push((number::take(rest)?, number::take(rest)?));
             }

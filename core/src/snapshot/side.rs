@@ -4,8 +4,6 @@
 //! that were applied since the first. During the second, the host saves those deltas as side records. They fit the store whether
 //! or not the merge is in it, so they are applied again after a crash, or when the third commit fails.
 
-use alloc::vec::Vec;
-
 use crate::clock::{HybridClock, Timestamp};
 use crate::codec::number;
 use crate::error::CodecError;
@@ -75,7 +73,8 @@ impl<S: Store> Space<S> {
         let StoredDelta { previous, signature, fate, delta: bytes, .. } =
             StoredDelta::decode(take_sized(rest)?)?;
         let delta = Delta::decode(bytes).map_err(|_| CodecError::Malformed)?;
-        let (chain, bytes, replaces) = (delta.chain(&self.id, &previous, bytes), bytes.to_vec(), Vec::new());
+        let (chain, bytes, replaces) =
+            (delta.chain(&self.id, &previous, bytes), bytes.to_vec(), Default::default());
         Ok((
             Received { delta, bytes, previous, chain, signature, vouched: false, device, nonce, replaces },
             fate,

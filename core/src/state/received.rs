@@ -3,6 +3,7 @@
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 
+use crate::gather::Few;
 use crate::id::{Chain, DeviceKey, Dot, Nonce, ReplicaId, Signature};
 use crate::row::Delta;
 use crate::state::heads::SignedHead;
@@ -25,7 +26,7 @@ pub(crate) struct Received {
     pub(crate) device: DeviceKey,
     pub(crate) nonce: Nonce,
     /// The puts whose rows the sender named by the dot that they replace, with that dot.
-    pub(crate) replaces: Vec<(Dot, Dot)>,
+    pub(crate) replaces: Few<(Dot, Dot)>,
 }
 
 /// The result of applying received deltas. Only [`Applied::Done`] changes anything.

@@ -17,7 +17,7 @@ use alloc::vec::Vec;
 
 use crate::clock::Timestamp;
 use crate::codec::BoundedVec;
-use crate::gather::push_with;
+use crate::gather::{Few, push_with};
 use crate::id::{Chain, Dot, ReplicaId, SpaceId};
 use crate::limits::{DELTA_BYTES, FRAME_BYTES};
 use crate::replica::Space;
@@ -283,7 +283,7 @@ impl<'a, S: Store> Linker<'a, S> {
         run: &Run,
         first_seq: u64,
         wire: &WireDelta,
-    ) -> Result<(Delta, Vec<(Dot, Dot)>), Unlinked> {
+    ) -> Result<(Delta, Few<(Dot, Dot)>), Unlinked> {
         let id = |index: u32| names.get(index as usize).map(|(id, _)| *id).ok_or(Nonsense);
         let deps = match &wire.deps {
             WireDeps::Digest(digest) => Deps::Digest(*digest),
@@ -302,7 +302,7 @@ impl<'a, S: Store> Linker<'a, S> {
             kills.insert_runs(replica, runs);
         }
         let first = Dot::new(id(run.name)?, first_seq);
-        let (mut killed, mut replaces) = (None, Vec::new());
+        let (mut killed, mut replaces) = (None, Few::new());
         let (mut puts, mut noted) = (Vec::with_capacity(wire.puts.len()), 0);
         let mut note = |linker: &mut Self, puts: &[Put]| {
             if linker.names.is_some() {
@@ -401,6 +401,6 @@ pub(crate) fn unpack_alone(
         return None;
     }
     let (bytes, previous, chain) = (gossiped.delta.into_vec(), gossiped.previous, Chain([0; 32]));
-    let (signature, vouched, replaces) = (Some(gossiped.signature), false, Vec::new());
+    let (signature, vouched, replaces) = (Some(gossiped.signature), false, Few::new());
     Some(Received { delta, bytes, previous, chain, signature, vouched, device, nonce, replaces })
 }

@@ -11,6 +11,7 @@ use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
 use crate::codec::BoundedVec;
+use crate::gather::Few;
 use crate::id::{Chain, Dot, ReplicaId, cut};
 use crate::limits::{FRAME_BYTES, FRAME_DELTAS, FRAME_NAMED, FRAME_REPLICAS, MENTIONS};
 use crate::row::{Deps, Put, RowKey};
@@ -113,11 +114,10 @@ impl Packer {
         let deps = match &delta.deps {
             Deps::Digest(digest) => WireDeps::Digest(*digest),
             Deps::Dots(dots) => {
-                let dots = dots.iter().map(|dot| (self.names.of(dot.replica), dot.seq)).collect();
-                WireDeps::Dots(BoundedVec::new(dots).expect("as many as in the delta"))
+                WireDeps::Dots(dots.iter().map(|dot| (self.names.of(dot.replica), dot.seq)).collect())
             }
         };
-        let kills: Vec<_> = delta.kills.iter().map(|(id, runs)| (self.names.of(*id), runs.clone())).collect();
+        let kills: Few<_> = delta.kills.iter().map(|(id, runs)| (self.names.of(*id), runs.clone())).collect();
         let is_proof = matches!(self.runs[run as usize].previous, Previous::Whole(_));
         let known = known.filter(|_| !is_proof);
         let killed = known.filter(|_| !kills.is_empty()).map(|_| Killed::new(delta.kills.iter()));

@@ -55,10 +55,7 @@ impl Arbitrary for Some<WireDelta> {
         let needed = puts.last().map_or(1, |put| u64::from(put.offset) + 1);
         let deps = match bool::arbitrary(g) {
             true => WireDeps::Digest(VectorDigest([u8::arbitrary(g); 16])),
-            false => {
-                let dots = (0..u8::arbitrary(g) % 5).map(|_| (name(g), number(g))).collect();
-                WireDeps::Dots(BoundedVec::new(dots).unwrap())
-            }
+            false => WireDeps::Dots((0..u8::arbitrary(g) % 5).map(|_| (name(g), number(g))).collect()),
         };
         let runs = |g: &mut Gen| (0..1 + u8::arbitrary(g) % 4).map(|_| number(g)).collect::<Runs>();
         let kills = (0..u8::arbitrary(g) % 3).map(|_| (name(g), runs(g))).collect();
@@ -196,14 +193,14 @@ properties! {
 }
 
 fn put(row: Row, payload: Payload) -> WireDelta {
-    let deps = WireDeps::Dots(BoundedVec::default());
+    let deps = WireDeps::Dots([].into());
     WireDelta {
         run: 0,
         len: 1,
         timestamp: 5,
         deps,
         puts: vec![WirePut { offset: 0, row, payload }],
-        kills: vec![],
+        kills: [].into(),
     }
 }
 
@@ -212,7 +209,7 @@ fn edits(count: u64, value: impl Fn(u64) -> Vec<u8>) -> Vec<WireDelta> {
     let one = |n| {
         let runs = Runs::from_range(n * 7, n * 7);
         let payload = Payload::new(value(n)).unwrap();
-        WireDelta { timestamp: n << 20, kills: vec![(0, runs)], ..put(Row::OfKilled(0), payload) }
+        WireDelta { timestamp: n << 20, kills: [(0, runs)].into(), ..put(Row::OfKilled(0), payload) }
     };
     (1..=count).map(one).collect()
 }
@@ -229,7 +226,7 @@ fn columns_cost_what_differs() {
     assert!(same < 500 * 2, "{same}");
     // Every other dot of a range, at random: a bit or so for each dot of the range.
     let odd = |n: u64| n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 63 == 1;
-    let kills = vec![(0, (1..16_000).filter(|n| odd(n * n)).collect::<Runs>())];
+    let kills = [(0, (1..16_000).filter(|n| odd(n * n)).collect::<Runs>())].into();
     let thinned =
         seal(&deltas(vec![WireDelta { kills, ..put(Row::Key(key(b"")), Payload::default()) }])).len();
     assert!(thinned < 16_000 / 8 * 3 / 2, "{thinned} bytes for 16,000 dots");

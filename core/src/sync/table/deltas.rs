@@ -26,9 +26,8 @@
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
 
-use crate::codec::BoundedVec;
 use crate::codec::number::{apart, difference, push};
-use crate::gather::push_with;
+use crate::gather::{Few, push_with};
 use crate::id::VectorDigest;
 use crate::limits::{
     DELTA_KILL_RUNS, DELTA_PUTS, DEPS, FRAME_BYTES, FRAME_DELTAS, FRAME_NAMED, KEY_BYTES, PAYLOAD_BYTES,
@@ -48,12 +47,13 @@ pub(crate) struct WireDelta {
     pub(crate) deps: WireDeps,
     pub(crate) puts: Vec<WirePut>,
     /// By index of the replica.
-    pub(crate) kills: Vec<(u32, Runs)>,
+    pub(crate) kills: Few<(u32, Runs)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum WireDeps {
-    Dots(BoundedVec<(u32, u64), DEPS>),
+    /// At most [`DEPS`].
+    Dots(Few<(u32, u64)>),
     Digest(VectorDigest),
 }
 
@@ -266,7 +266,7 @@ impl<'a> ReadDeps<'a> {
             *near = apart(*near, self.seqs.next()?);
             Some((name, *near))
         };
-        Some(WireDeps::Dots(BoundedVec::new((0..count).map(dot).collect::<Option<_>>()?)?))
+        Some(WireDeps::Dots((0..count).map(dot).collect::<Option<_>>()?))
     }
 }
 
@@ -353,8 +353,8 @@ impl<'a> ReadKills<'a> {
         Some(Self { counts, names, runs, firsts, gaps, lengths, near: BTreeMap::new() })
     }
 
-    fn next(&mut self) -> Option<Vec<(u32, Runs)>> {
-        let mut sets = Vec::new();
+    fn next(&mut self) -> Option<Few<(u32, Runs)>> {
+        let mut sets = Few::new();
         for _ in 0..self.counts.next()? {
             sets.push(self.set()?);
         }

@@ -2,13 +2,12 @@
 //!
 //! A delta may kill thousands of runs and name each of its rows by a killed dot. So both look-ups are binary searches.
 
-use alloc::vec::Vec;
-
+use crate::gather::Few;
 use crate::row::Runs;
 
 /// The numbered dots. `N` names a replica: by its id, or by its index in the frame.
 pub(crate) struct Killed<N> {
-    runs: Vec<Numbered<N>>,
+    runs: Few<Numbered<N>>,
 }
 
 struct Numbered<N> {
@@ -21,7 +20,7 @@ struct Numbered<N> {
 
 impl<N: Copy + Ord> Killed<N> {
     pub(crate) fn new<'a>(kills: impl Iterator<Item = (N, &'a Runs)>) -> Self {
-        let (mut runs, mut before) = (Vec::new(), 0_u64);
+        let (mut runs, mut before) = (Few::new(), 0_u64);
         for (name, set) in kills {
             for (first, last) in set.iter() {
                 runs.push(Numbered { before, name, first, last });
@@ -50,6 +49,8 @@ impl<N: Copy + Ord> Killed<N> {
 
 #[cfg(test)]
 mod tests {
+    use alloc::vec::Vec;
+
     use rejoin_testkit::properties;
 
     use super::*;
