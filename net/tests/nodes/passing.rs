@@ -35,7 +35,9 @@ fn node(line: &Line) -> (Node, Bridge) {
 }
 
 /// Regression: closing a stream recorded the peer's receipts again, after the peer had been evicted.
-#[tokio::test]
+///
+/// The clock is paused, so Bo never opens streams of its own on a slow machine. With the shared ids, each side would then close its stream.
+#[tokio::test(start_paused = true)]
 async fn disconnected_peers_beyond_the_limit_are_evicted() {
     let (to_bo, to_ada) = (Line::default(), Line::default());
     let ((ada, near), (bo, far)) = (node(&to_bo), node(&to_ada));
