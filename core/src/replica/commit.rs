@@ -24,7 +24,8 @@ pub(crate) struct Landed {
 impl<S: Store> Space<S> {
     /// Takes all changes as one commit, unless one is in flight or nothing has changed.
     pub(crate) fn take_commit(&mut self) -> Result<Option<Commit>, StoreError> {
-        if self.is_idle() && self.durable.needs_hashing() {
+        // Only a commit stores the new nodes. A process that only reads would compute them in vain.
+        if self.is_idle() && self.durable.needs_hashing() && !self.is_clean() {
             self.durable_root()?;
         }
         let is_idle = self.is_idle();

@@ -1,4 +1,4 @@
-//! When a session computes its root. A sync used to hash each changed leaf twice: for the hello, and for the proof.
+//! When an engine computes its root. A sync used to hash each changed leaf twice: for the hello, and for the proof.
 
 use super::*;
 use crate::sync::message::Claim;
@@ -63,4 +63,31 @@ fn a_peer_that_is_equal_after_all_gets_the_withheld_claim() {
     pair.engines[1] = engine(2, 2, 1 << 20, pair.engines[0].store_mut().clone());
     pair.meet(1, |_, _| {});
     assert_eq!(has_agreed(&pair), [true; 2]);
+}
+
+/// Regression: after a large import, each opening hashed all imported rows. A process that only read never stored the result.
+#[test]
+fn a_store_with_a_stale_tree_is_hashed_at_its_first_write() {
+    let open = |store| Pair::new([engine(1, 1, 0, store), engine(2, 2, 0, MemoryStore::new())]);
+    let reopen = |mut pair: Pair| {
+        pair.save();
+        let mut pair = open(pair.engines[0].store_mut().clone());
+        pair.save();
+        pair
+    };
+    let (mut pair, object) = (open(MemoryStore::new()), Object::new(Kind(200), "t").unwrap());
+    for part in 0..80 {
+        let put = |tx: &mut Transaction<'_, MemoryStore>| {
+            (0..250).try_for_each(|row| tx.put(object.row(&[part, row]).unwrap(), Payload::default()))
+        };
+        pair.engines[0].write(NOW, put).unwrap();
+    }
+
+    let mut pair = reopen(pair);
+    assert!(pair.engines[0].space.durable.needs_hashing(), "the opening has hashed the tree");
+
+    write(&mut pair.engines[0], 0, "a");
+    let pair = reopen(pair);
+    assert!(!pair.engines[0].space.durable.tree.is_costly(), "the write has not stored the tree");
+    pair.engines[0].check().unwrap();
 }
