@@ -14,7 +14,7 @@ use super::read::visit_rows_of;
 use super::{BackupError, Progress, Saved};
 use crate::clock::wall_ms;
 use crate::replica::Replica;
-use crate::store::{io_error, owners_file, put_in_place, try_lock};
+use crate::store::{io_error, owners_file, put_in_place};
 
 const BUFFER: usize = 256 * 1024;
 /// Number of leading bytes that identify a backup file.
@@ -158,7 +158,7 @@ impl Pending {
         let mut options = File::options();
         let file = owners_file(&fresh, options.read(true).write(true).create(true).truncate(false));
         let file = file.map_err(|error| fail(&error))?;
-        match try_lock(&file) {
+        match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(BackupError::InUse { path: path.to_owned() }),
             // A file system without locks.

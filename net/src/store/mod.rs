@@ -65,7 +65,6 @@ pub use fresh::FreshStore;
 pub use handle::HostChange;
 pub use layout::FILE_FORMAT;
 pub use lineage::lineage;
-pub(crate) use place::try_lock;
 pub use place::{DirLock, owners_file, put_in_place, sync_folder};
 pub use remains::Remains;
 pub use rewrite::rewrite;

@@ -5,9 +5,6 @@ use std::io::{self, Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
-use rustix::fs::{FlockOperation, flock};
-
 use super::error::LockError;
 
 /// The lock file of a data directory.
@@ -41,24 +38,6 @@ pub fn sync_folder(folder: &Path) -> io::Result<()> {
     if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
 
-/// Locks a file without waiting. It replaces [`File::try_lock`], which always fails on Android before Rust 1.98.
-pub(crate) fn try_lock(file: &File) -> Result<(), TryLockError> {
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    return flock(file, FlockOperation::NonBlockingLockExclusive).map_err(|error| match error {
-        rustix::io::Errno::WOULDBLOCK => TryLockError::WouldBlock,
-        other => TryLockError::Error(other.into()),
-    });
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    file.try_lock()
-}
-
-fn unlock(file: &File) -> io::Result<()> {
-    #[cfg(any(target_os = "linux", target_os = "android"))]
-    return Ok(flock(file, FlockOperation::Unlock)?);
-    #[cfg(not(any(target_os = "linux", target_os = "android")))]
-    file.unlock()
-}
-
 /// An exclusive lock on a data directory.
 ///
 /// It is released when it is dropped or the process dies. The empty lock file stays.
@@ -77,7 +56,7 @@ impl DirLock {
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(false);
         let mut file = owners_file(&path, &mut options).map_err(fail)?;
-        match try_lock(&file) {
+        match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => return Err(LockError::Locked { pid: pid(&mut file), path }),
             Err(TryLockError::Error(error)) => return Err(fail(error)),
@@ -103,7 +82,7 @@ impl Drop for DirLock {
         // Clear the process id, so that it does not mislead users. The lock does not depend on it.
         let _ = self.file.set_len(0);
         // A child process that is just starting shares the file, and would keep it locked.
-        let _ = unlock(&self.file);
+        let _ = self.file.unlock();
     }
 }
 
