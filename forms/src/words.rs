@@ -33,7 +33,7 @@ pub fn value(word: &str, as_text: bool) -> Result<Value, Mistake> {
     Raw { text: word.into(), place: Place::START }.parse().or_else(|Mistake(why)| {
         let is_fraction = word.contains('.') && serde_json::from_str::<f64>(word).is_ok();
         if is_fraction || word.trim_start().starts_with(['{', '[', '"']) {
-            let why = why.strip_prefix("line 1 ").unwrap_or(&why);
+            let why = why.trim_prefix("line 1 ");
             return Err(Mistake(format!(
                 "the value is refused at {why}; correct the JSON, or pass --text to take it as text"
             )));

@@ -96,8 +96,7 @@ impl Terms {
         let key = call.head.headers.get("idempotency-key").map(|header| {
             // The standard form has quotes, and most clients leave them out.
             let key = header.to_str().ok().filter(|key| (1..=KEY_BYTES).contains(&key.len()));
-            let key =
-                key.map(|key| key.strip_prefix('"').and_then(|key| key.strip_suffix('"')).unwrap_or(key));
+            let key = key.map(|key| key.strip_circumfix('"', '"').unwrap_or(key));
             match key {
                 None => {
                     Err(Problem::new(Kind::BadRequest, "`Idempotency-Key` must be 1 to 255 ASCII characters"))

@@ -132,7 +132,7 @@ async fn write<W: AsyncWrite + Unpin>(stream: &mut W, frame: &[u8]) -> io::Resul
 
 /// Returns the size of a frame on the stream, including its length prefix.
 pub(crate) const fn size(frame: &[u8]) -> u64 {
-    let bits = usize::BITS - frame.len().leading_zeros();
+    let bits = frame.len().bit_width();
     frame.len() as u64 + if bits == 0 { 1 } else { bits.div_ceil(7) as u64 }
 }
 

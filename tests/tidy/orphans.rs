@@ -39,7 +39,7 @@ fn is_of(package: &str, packages: &[&str], file: &File) -> bool {
 
 /// The path within the package.
 fn within<'a>(package: &str, file: &'a File) -> &'a str {
-    file.path.strip_prefix(package).unwrap_or(&file.path).trim_start_matches('/')
+    file.path.trim_prefix(package).trim_start_matches('/')
 }
 
 fn is_module(package: &str, files: &[&File], file: &File) -> bool {

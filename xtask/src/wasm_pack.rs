@@ -37,7 +37,7 @@ pub(crate) fn run(top: &Path) -> Result<(), String> {
 fn locked<'a>(lock: &'a str, package: &str) -> Option<&'a str> {
     let mut lines = lock.lines();
     lines.find(|line| *line == format!("name = \"{package}\""))?;
-    lines.next()?.strip_prefix("version = \"")?.strip_suffix('"')
+    lines.next()?.strip_circumfix("version = \"", '"')
 }
 
 #[cfg(test)]

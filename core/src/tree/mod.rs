@@ -46,7 +46,7 @@ pub fn live_root(seq: u64, dots: &[(u64, ContentHash)]) -> [u8; 32] {
 
 /// The topmost live node of a replica covers `2^top_bits` seqs.
 pub(crate) const fn top_bits(seq: u64) -> u32 {
-    (u64::BITS - seq.leading_zeros()).next_multiple_of(RADIX_BITS)
+    seq.bit_width().next_multiple_of(RADIX_BITS)
 }
 
 /// The node that covers `2^bits` seqs.

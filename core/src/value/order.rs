@@ -76,7 +76,7 @@ pub struct SortField<'a> {
 impl<'a> SortField<'a> {
     /// Reads `name` and `+name` as ascending, and `-name` as descending.
     pub fn parse(text: &'a str) -> Self {
-        Self { name: text.strip_prefix(['+', '-']).unwrap_or(text), is_descending: text.starts_with('-') }
+        Self { name: text.trim_prefix(['+', '-']), is_descending: text.starts_with('-') }
     }
 
     /// The sort key of a record by some fields.

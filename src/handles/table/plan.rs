@@ -100,7 +100,7 @@ impl Access<'_> {
         } else {
             span.first = span.first.max(resume.first);
         }
-        rows.scan_index(index, &span, self.is_backwards, visit)?.then_some(()).ok_or(Error::NoIndex)
+        rows.scan_index(index, &span, self.is_backwards, visit)?.ok_or(Error::NoIndex)
     }
 }
 

@@ -75,7 +75,7 @@ fn missing(path: &str) -> Error {
 }
 
 fn growth(name: &str) -> ExpandMark {
-    match Grow::of(name.strip_prefix(ENCODED).unwrap_or(name)) {
+    match Grow::of(name.trim_prefix(ENCODED)) {
         Grow::None => ExpandMark::None,
         _ => ExpandMark::After,
     }

@@ -69,7 +69,7 @@ impl Draw {
 
     /// Draws a number in `low..=high` with a uniform bit length, so every order of magnitude is equally likely.
     pub fn magnitude(&mut self, low: u64, high: u64) -> u64 {
-        let bits = |n: u64| u64::from(u64::BITS - n.leading_zeros());
+        let bits = |n: u64| u64::from(n.bit_width());
         let bits = self.range(bits(low), bits(high));
         let top = if bits == 0 { 0 } else { 1_u64 << (bits - 1) };
         self.range(top, top.saturating_mul(2).saturating_sub(1).max(top)).clamp(low, high)

@@ -155,7 +155,7 @@ impl Document {
 /// Whether a string has the form of a cursor: start, end, or an operation number and its actor.
 fn is_cursor(text: &str) -> bool {
     let is_of = |part: &str, radix| !part.is_empty() && part.chars().all(|digit| digit.is_digit(radix));
-    let id = text.strip_prefix('-').unwrap_or(text).split_once('@');
+    let id = text.trim_prefix('-').split_once('@');
     matches!(text, "s" | "e") || id.is_some_and(|(number, actor)| is_of(number, 10) && is_of(actor, 16))
 }
 

@@ -148,7 +148,7 @@ impl<'a> Reading<'a> {
         };
         let (mut kind, mut path, mut texts) = (None::<String>, None::<String>, None);
         let (mut held, mut is_read) = (None, false);
-        is_object.then_some(()).ok_or_else(wrong)?;
+        is_object.ok_or_else(wrong)?;
         json.fields(|json, name, _| {
             match (name.as_str(), kind.as_deref().and_then(|kind| arguments::kind(kind).ok()), &path) {
                 ("kind", ..) => kind = json.value()?.parse()?,

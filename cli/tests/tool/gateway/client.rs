@@ -158,8 +158,7 @@ impl Connection {
         let start = std::time::Instant::now();
         loop {
             let chunk = self.chunk().expect("an event or the end")?;
-            let fields =
-                chunk.strip_prefix("id: ").and_then(|rest| rest.strip_suffix("\n\n")).expect("an event");
+            let fields = chunk.strip_circumfix("id: ", "\n\n").expect("an event");
             if let Some((id, data)) = fields.split_once("\ndata: ") {
                 return Some((id.to_owned(), serde_json::from_str(data).expect("JSON")));
             }

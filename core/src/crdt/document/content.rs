@@ -16,7 +16,7 @@ use crate::value::Value;
 
 /// The names in a path: `tasks/0/title`. In a name `~1` is a slash and `~0` a tilde, as in RFC 6901.
 pub(super) fn names(path: &str) -> Result<Vec<String>, DataError> {
-    let path = path.strip_prefix('/').unwrap_or(path);
+    let path = path.trim_prefix('/');
     let names: Vec<String> = path.split('/').map(|name| name.replace("~1", "/").replace("~0", "~")).collect();
     if names.len() > PATH_DEPTH || names.iter().any(|name| name.is_empty() || name.contains('\0')) {
         return Err(wrong(std::format!(

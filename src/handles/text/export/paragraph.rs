@@ -54,7 +54,7 @@ pub(super) fn paragraphs(spans: &[TextSpan]) -> Vec<Paragraph<'_>> {
     for TextSpan { text, marks } in spans {
         for piece in text.split_inclusive('\n') {
             let line = piece.strip_suffix('\n');
-            let text = line.map_or(piece, |line| line.strip_suffix('\r').unwrap_or(line));
+            let text = line.map_or(piece, |line| line.trim_suffix('\r'));
             if !text.is_empty() {
                 runs.push(Run { text, marks });
             }
