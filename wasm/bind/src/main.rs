@@ -16,7 +16,6 @@ use walrus::Module;
 use wasm_bindgen_cli_support::Bindgen;
 
 mod acts;
-mod growth;
 mod split;
 mod uses;
 
@@ -50,7 +49,6 @@ fn bind(module: &str, folder: &Path, name: &str) -> Result<(), Error> {
     fs::create_dir_all(folder)?;
     let mut linked = Module::from_file(module)?;
     split::tag(&mut linked);
-    growth::grow_ahead(&mut linked)?;
     NOTES.iter().for_each(|name| drop(linked.customs.remove_raw(name)));
     let mut bindgen = Bindgen::new();
     bindgen.input_bytes(name, linked.emit_wasm()).out_name(name).typescript(true);
