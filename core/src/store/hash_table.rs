@@ -1,8 +1,11 @@
 //! A hash table of numbers, whose keys the caller stores. It uses linear probing.
 //!
+//! The table has [`SHARDS`] shards of different sizes. Each doubles at its own time, so no insertion moves the whole table.
+//!
 //! The hash has no secret, because core has no random source. Instead, a number lies less than [`REACH`] cells after its home.
 //! Keys that collide on purpose fill those cells, and the caller must then use another index.
 
+use alloc::boxed::Box;
 use alloc::vec;
 use alloc::vec::Vec;
 
@@ -10,6 +13,7 @@ use crate::codec::fingerprint;
 use crate::gather::prefetch;
 use crate::store::order::KeyOf;
 
+const SHARDS: usize = if cfg!(test) { 8 } else { 32 };
 /// Most cells that a search reads. Tests use few, so that tables overflow often.
 const REACH: usize = if cfg!(test) { 4 } else { 128 };
 /// The tag of an empty cell.
@@ -18,10 +22,16 @@ const EMPTY: u8 = 0;
 /// See the module page.
 #[derive(Clone)]
 pub(super) struct HashTable {
+    shards: Box<[Shard; SHARDS]>,
+}
+
+#[derive(Clone)]
+struct Shard {
     /// The homes, followed by [`REACH`] cells, so that a search never wraps around.
     cells: Vec<Cell>,
     /// One byte of each cell's hash. A search for a missing key rarely reads more, and the tags fit in the processor's cache.
     tags: Vec<u8>,
+    len: usize,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -33,14 +43,17 @@ struct Cell {
 /// The cell that a missing key would take. It is valid until the table changes.
 #[derive(Clone, Copy)]
 pub(super) struct Probe {
+    shard: u8,
     hash: u32,
     /// `None` if all cells within reach are taken.
     at: Option<usize>,
 }
 
+/// The shard of a key, and its hash within that shard.
 #[inline]
-fn hash(key: &[u8]) -> u32 {
-    (fingerprint(key) >> 32) as u32
+fn hash(key: &[u8]) -> (u8, u32) {
+    let bits = fingerprint(key);
+    ((bits >> (u64::BITS - SHARDS.ilog2())).to_le_bytes()[0], (bits << SHARDS.ilog2() >> 32) as u32)
 }
 
 #[inline]
@@ -49,9 +62,64 @@ fn tag(hash: u32) -> u8 {
 }
 
 impl HashTable {
-    /// An empty table that `len` numbers fill to one half.
+    /// An empty table for `len` numbers. They fill its first shard, and half of its last.
     pub(super) fn with_room(len: usize) -> Self {
-        Self { cells: vec![Cell::default(); 2 * len + REACH], tags: vec![EMPTY; 2 * len + REACH] }
+        let least = (len / SHARDS + 1) * 8 / 5;
+        Self { shards: Box::new(core::array::from_fn(|at| Shard::new(least + least * at / SHARDS))) }
+    }
+
+    /// The number of a key, or the place for a missing key.
+    #[inline]
+    pub(super) fn find(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Result<u32, Probe> {
+        let (shard, hash) = hash(key);
+        let found = self.shards[usize::from(shard)].search(hash, |number| key_of(number) == key);
+        found.map(|(number, _)| number).map_err(|at| Probe { shard, hash, at })
+    }
+
+    /// Loads the homes of keys into the processor's cache. These loads overlap, whereas each insertion would wait for its own.
+    pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
+        let homes = keys.map(hash).map(|(shard, hash)| {
+            let shard = &self.shards[usize::from(shard)];
+            (&shard.cells[shard.home(hash)], &shard.tags[shard.home(hash)])
+        });
+        prefetch(&homes.collect::<Vec<_>>(), |(cell, tag)| cell.hash ^ u32::from(**tag));
+    }
+
+    /// Adds a number where [`HashTable::find`] reported its key as missing. Returns `false` if there is no room.
+    #[inline]
+    pub(super) fn insert(&mut self, Probe { shard, hash, at }: Probe, number: u32) -> bool {
+        let Some(at) = at else { return false };
+        let shard = &mut self.shards[usize::from(shard)];
+        shard.fill(at, Cell { hash, number });
+        if shard.len > shard.homes() * 5 / 8 {
+            shard.double();
+        }
+        true
+    }
+
+    /// Removes a key, and returns its number.
+    pub(super) fn remove(&mut self, key: &[u8], key_of: KeyOf<'_, '_>) -> Option<u32> {
+        let (shard, hash) = hash(key);
+        let shard = &mut self.shards[usize::from(shard)];
+        let (number, at) = shard.search(hash, |number| key_of(number) == key).ok()?;
+        shard.clear(at);
+        Some(number)
+    }
+
+    /// All numbers, ascending. The caller then reads their keys in the order in which they lie in memory.
+    pub(super) fn numbers(&self) -> impl Iterator<Item = u32> + use<> {
+        let mut is_taken = Vec::new();
+        self.shards.iter().flat_map(Shard::taken).for_each(|Cell { number, .. }| {
+            is_taken.resize(is_taken.len().max(number as usize + 1), false);
+            is_taken[number as usize] = true;
+        });
+        is_taken.into_iter().zip(0..).filter_map(|(is_taken, number)| is_taken.then_some(number))
+    }
+}
+
+impl Shard {
+    fn new(homes: usize) -> Self {
+        Self { cells: vec![Cell::default(); homes + REACH], tags: vec![EMPTY; homes + REACH], len: 0 }
     }
 
     const fn homes(&self) -> usize {
@@ -64,59 +132,40 @@ impl HashTable {
         ((hash as u64 * self.homes() as u64) >> 32) as usize
     }
 
-    /// The number of a key and its cell, or the place for a missing key.
+    /// The number of a key and its cell. For a missing key, the first empty cell within reach.
     #[inline]
-    pub(super) fn find(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Result<(u32, usize), Probe> {
-        self.search(hash(key), |number| key_of(number) == key)
-    }
-
-    /// Loads the homes of keys into the processor's cache. These loads overlap, whereas each insertion would wait for its own.
-    pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
-        let homes: Vec<usize> = keys.map(|key| self.home(hash(key))).collect();
-        prefetch(&homes, |home| self.cells[*home].hash ^ u32::from(self.tags[*home]));
-    }
-
-    #[inline]
-    fn search(&self, hash: u32, is_key: impl Fn(u32) -> bool) -> Result<(u32, usize), Probe> {
+    fn search(&self, hash: u32, is_key: impl Fn(u32) -> bool) -> Result<(u32, usize), Option<usize>> {
         let home = self.home(hash);
         for (found, at) in self.tags[home..home + REACH].iter().zip(home..) {
             if *found == EMPTY {
-                return Err(Probe { hash, at: Some(at) });
+                return Err(Some(at));
             }
             if *found == tag(hash) && self.cells[at].hash == hash && is_key(self.cells[at].number) {
                 return Ok((self.cells[at].number, at));
             }
         }
-        Err(Probe { hash, at: None })
+        Err(None)
     }
 
-    /// Adds a number where [`HashTable::find`] reported its key as missing. Returns `false` if there is no room.
     #[inline]
-    pub(super) fn insert(&mut self, Probe { hash, at }: Probe, number: u32) -> bool {
-        at.map(|at| (self.cells[at], self.tags[at]) = (Cell { hash, number }, tag(hash))).is_some()
-    }
-
-    /// Doubles the table if `len` numbers take more than five eighths of the homes.
-    #[inline]
-    pub(super) fn reserve(&mut self, len: usize) {
-        if len > self.homes() / 8 * 5 {
-            self.double();
-        }
+    fn fill(&mut self, at: usize, cell: Cell) {
+        (self.cells[at], self.tags[at]) = (cell, tag(cell.hash));
+        self.len += 1;
     }
 
     /// The cells move in their order, so none gets further from its home than it was.
     #[inline(never)]
     fn double(&mut self) {
-        let mut doubled = Self::with_room(self.homes());
-        for Cell { hash, number } in self.taken() {
-            let fits = doubled.search(hash, |_| false).is_err_and(|free| doubled.insert(free, number));
-            assert!(fits, "a doubled table has room for each cell");
+        let mut doubled = Self::new(2 * self.homes());
+        for cell in self.taken() {
+            let free = doubled.search(cell.hash, |_| false).err().flatten();
+            doubled.fill(free.expect("a doubled shard has room for each cell"), cell);
         }
         *self = doubled;
     }
 
     /// Empties a cell, and moves later numbers back if their search would end there.
-    pub(super) fn remove(&mut self, mut hole: usize) {
+    fn clear(&mut self, mut hole: usize) {
         let mut at = hole + 1;
         while at - hole < REACH && self.tags.get(at).is_some_and(|tag| *tag != EMPTY) {
             if self.home(self.cells[at].hash) <= hole {
@@ -126,16 +175,7 @@ impl HashTable {
             at += 1;
         }
         self.tags[hole] = EMPTY;
-    }
-
-    /// All numbers, ascending. The caller then reads their keys in the order in which they lie in memory.
-    pub(super) fn numbers(&self) -> impl Iterator<Item = u32> + use<> {
-        let mut is_taken = Vec::new();
-        self.taken().for_each(|Cell { number, .. }| {
-            is_taken.resize(is_taken.len().max(number as usize + 1), false);
-            is_taken[number as usize] = true;
-        });
-        is_taken.into_iter().zip(0..).filter_map(|(is_taken, number)| is_taken.then_some(number))
+        self.len -= 1;
     }
 
     /// The cells that are not empty. A mask for 32 cells saves branches that the processor could not predict.
@@ -148,5 +188,53 @@ impl HashTable {
                 Some(*cell)
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::store::key_index::tests::scattered;
+
+    fn homes(table: &HashTable) -> usize {
+        table.shards.iter().map(Shard::homes).sum()
+    }
+
+    #[test]
+    fn doubling_and_removals_keep_each_number_within_reach() {
+        let keys = scattered(3000);
+        let key_of: KeyOf<'_, '_> = &|number| &keys[number as usize];
+        let (mut table, mut held) = (HashTable::with_room(4), Vec::new());
+        for number in 0..3000 {
+            if table.insert(table.find(key_of(number), key_of).unwrap_err(), number) {
+                held.push(number);
+            }
+            if number % 3 == 0 {
+                let removed = held.swap_remove(number as usize * 7 % held.len());
+                assert_eq!(table.remove(key_of(removed), key_of), Some(removed));
+            }
+        }
+        held.sort_unstable();
+        assert!(held.len() > 1000);
+        assert_eq!(table.shards.iter().map(|shard| shard.len).sum::<usize>(), held.len());
+        let found = (0..3000).filter(|number| table.find(key_of(*number), key_of).is_ok());
+        assert!(found.eq(held.iter().copied()));
+        assert!(table.numbers().eq(held));
+    }
+
+    /// The table once doubled as a whole, which stalled one commit. Shards of one size would all double within a few commits.
+    #[test]
+    fn the_table_grows_in_small_steps() {
+        let keys = scattered(100_000);
+        let key_of: KeyOf<'_, '_> = &|number| &keys[number as usize];
+        let (mut table, mut sizes) = (HashTable::with_room(2000), Vec::new());
+        for number in 0..100_000 {
+            table.insert(table.find(key_of(number), key_of).unwrap_err(), number);
+            if number >= 40_000 && number % 2000 == 0 {
+                sizes.push(homes(&table));
+            }
+        }
+        assert!(sizes.last().unwrap() > &(2 * sizes[0]), "{sizes:?}");
+        assert!(sizes.array_windows().all(|[before, after]| after - before < before / 4), "{sizes:?}");
     }
 }

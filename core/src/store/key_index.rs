@@ -77,7 +77,7 @@ impl KeyIndex {
     #[inline]
     pub(super) fn find(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Result<u32, Vacancy> {
         match self.hashed() {
-            Some(hashed) => hashed.table.find(key, key_of).map(|(number, _)| number).map_err(Vacancy::Table),
+            Some(hashed) => hashed.table.find(key, key_of).map_err(Vacancy::Table),
             None => self.tree.find(key, key_of).map(|found| self.tree.number(found)).map_err(Vacancy::Tree),
         }
     }
@@ -86,7 +86,7 @@ impl KeyIndex {
     #[inline]
     pub(super) fn get(&self, key: &[u8], key_of: KeyOf<'_, '_>) -> Option<u32> {
         match self.hashed() {
-            Some(hashed) => hashed.table.find(key, key_of).ok().map(|(number, _)| number),
+            Some(hashed) => hashed.table.find(key, key_of).ok(),
             None => self.tree.get(key, key_of),
         }
     }
@@ -98,9 +98,7 @@ impl KeyIndex {
         match (vacancy, self.hashed.as_mut().filter(|_| MAY_HASH)) {
             (Vacancy::Tree(position), _) => self.insert_sorted(position, number, key_of),
             (Vacancy::Table(probe), Some(hashed)) => {
-                if hashed.may_change() && hashed.table.insert(probe, number) {
-                    hashed.table.reserve(self.len);
-                } else {
+                if !(hashed.may_change() && hashed.table.insert(probe, number)) {
                     self.become_tree(Some(number), key_of);
                 }
             }
@@ -125,11 +123,7 @@ impl KeyIndex {
             self.become_tree(None, key_of);
         }
         let number = match self.hashed.as_mut().filter(|_| MAY_HASH) {
-            Some(Hashed { table, .. }) => {
-                let (number, at) = table.find(key, key_of).ok()?;
-                table.remove(at);
-                number
-            }
+            Some(Hashed { table, .. }) => table.remove(key, key_of)?,
             None => self.tree.remove(self.tree.find(key, key_of).ok()?),
         };
         self.len -= 1;
@@ -214,4 +208,4 @@ fn sort(keys: &mut [(&[u8], u32)], rounds: u8) {
 }
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;

@@ -13,7 +13,7 @@ fn add(index: &mut KeyIndex, number: u32, key_of: KeyOf<'_, '_>) {
 }
 
 /// Distinct keys in no order.
-fn scattered(count: u64) -> Vec<[u8; 8]> {
+pub(in crate::store) fn scattered(count: u64) -> Vec<[u8; 8]> {
     (1..=count).map(|number| number.wrapping_mul(0x2545_f491_4f6c_dd1d).to_be_bytes()).collect()
 }
 
@@ -89,27 +89,6 @@ fn a_clone_shares_one_sort_and_sees_no_later_change() {
     let without_keys: KeyOf<'_, '_> = &|_| unreachable!("the original has sorted the keys");
     assert!(copy.hashed.as_ref().unwrap().sorted(without_keys).iter().eq(sorted.iter().copied()));
     assert_eq!(index.scan(&[], false, key_of).count(), sorted.len() + 1);
-}
-
-#[test]
-fn doubling_and_removals_keep_each_number_within_reach() {
-    let keys = scattered(3000);
-    let key_of: KeyOf<'_, '_> = &|number| &keys[number as usize];
-    let (mut table, mut held) = (HashTable::with_room(4), Vec::new());
-    for number in 0..3000 {
-        if table.insert(table.find(key_of(number), key_of).unwrap_err(), number) {
-            held.push(number);
-            table.reserve(held.len());
-        }
-        if number % 3 == 0 {
-            let removed = held.swap_remove(number as usize * 7 % held.len());
-            table.remove(table.find(key_of(removed), key_of).ok().unwrap().1);
-        }
-    }
-    held.sort_unstable();
-    assert!(held.len() > 1000);
-    assert!((0..3000).filter(|number| table.find(key_of(*number), key_of).is_ok()).eq(held.iter().copied()));
-    assert!(table.numbers().eq(held));
 }
 
 /// A writer can choose keys with one home, because the hash has no secret. A plain hash table would then compare each with all.
