@@ -88,8 +88,8 @@ impl HashTable {
     /// Adds a number where [`HashTable::find`] reported its key as missing. Returns `false` if there is no room.
     #[inline]
     pub(super) fn insert(&mut self, Probe { shard, hash, at }: Probe, number: u32) -> bool {
-        let Some(at) = at else { return false };
         let shard = &mut self.shards[usize::from(shard)];
+        let Some(at) = at.or_else(|| shard.make_room(hash)) else { return false };
         shard.fill(at, Cell { hash, number });
         if shard.len > shard.homes() * 5 / 8 {
             shard.double();
@@ -153,13 +153,25 @@ impl Shard {
         self.len += 1;
     }
 
+    fn vacancy(&self, hash: u32) -> Option<usize> {
+        self.search(hash, |_| false).err().flatten()
+    }
+
+    /// Among millions of keys, some crowd a full shard by chance, and doubling separates them. In a sparse shard it is no chance.
+    #[cold]
+    fn make_room(&mut self, hash: u32) -> Option<usize> {
+        if self.len > self.homes() / 2 {
+            self.double();
+        }
+        self.vacancy(hash)
+    }
+
     /// The cells move in their order, so none gets further from its home than it was.
     #[inline(never)]
     fn double(&mut self) {
         let mut doubled = Self::new(2 * self.homes());
         for cell in self.taken() {
-            let free = doubled.search(cell.hash, |_| false).err().flatten();
-            doubled.fill(free.expect("a doubled shard has room for each cell"), cell);
+            doubled.fill(doubled.vacancy(cell.hash).expect("a doubled shard has room for each cell"), cell);
         }
         *self = doubled;
     }
@@ -220,6 +232,26 @@ mod tests {
         let found = (0..3000).filter(|number| table.find(key_of(*number), key_of).is_ok());
         assert!(found.eq(held.iter().copied()));
         assert!(table.numbers().eq(held));
+    }
+
+    /// Row 4,468,513 of a benchmark found no cell within reach. The index sorted all rows, and later hashed them again, for seconds.
+    #[test]
+    fn a_crowded_shard_doubles_unless_it_is_sparse() {
+        let (mut shard, spread) = (Shard::new(16), [2, 3, 4, 5, 6].map(|eighth| eighth << 29));
+        let add =
+            |shard: &mut Shard, hash| shard.fill(shard.vacancy(hash).unwrap(), Cell { hash, number: 0 });
+        // These have one home, and two after doubling.
+        let crowd = [0, 1, 2, 1 << 27, (1 << 27) + 1];
+        crowd[..REACH].iter().for_each(|hash| add(&mut shard, *hash));
+        let mut table = HashTable::with_room(0);
+        let mut insert_last = |shard: &Shard| {
+            table.shards[0] = shard.clone();
+            let probe = Probe { shard: 0, hash: crowd[REACH], at: shard.vacancy(crowd[REACH]) };
+            (probe.at, table.insert(probe, 0), table.shards[0].homes())
+        };
+        assert_eq!(insert_last(&shard), (None, false, 16));
+        spread.into_iter().for_each(|hash| add(&mut shard, hash));
+        assert_eq!(insert_last(&shard), (None, true, 32));
     }
 
     /// The table once doubled as a whole, which stalled one commit. Shards of one size would all double within a few commits.
