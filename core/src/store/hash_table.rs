@@ -19,6 +19,9 @@ const REACH: usize = if cfg!(test) { 4 } else { 128 };
 /// The tag of an empty cell.
 const EMPTY: u8 = 0;
 
+/// Tags that a search compares at once. It then rarely needs a branch that the processor could not predict.
+type Group = cfg_select! { test => u16, _ => u64 };
+
 /// See the module page.
 #[derive(Clone)]
 pub(super) struct HashTable {
@@ -61,10 +64,18 @@ fn tag(hash: u32) -> u8 {
     hash.to_le_bytes()[0].max(EMPTY + 1)
 }
 
+/// The top bit of each byte that equals `tag`. Bytes after the first match may be false matches.
+#[inline]
+fn matches(group: Group, tag: u8) -> Group {
+    const ONES: Group = Group::MAX / 0xff;
+    let differences = group ^ (ONES * Group::from(tag));
+    differences.wrapping_sub(ONES) & !differences & ONES << 7
+}
+
 impl HashTable {
     /// An empty table for `len` numbers. They fill its first shard, and half of its last.
     pub(super) fn with_room(len: usize) -> Self {
-        let least = (len / SHARDS + 1) * 8 / 5;
+        let least = (len / SHARDS + 1) * 4 / 3;
         Self { shards: Box::new(core::array::from_fn(|at| Shard::new(least + least * at / SHARDS))) }
     }
 
@@ -80,7 +91,8 @@ impl HashTable {
     pub(super) fn prefetch<'k>(&self, keys: impl Iterator<Item = &'k [u8]>) {
         let homes = keys.map(hash).map(|(shard, hash)| {
             let shard = &self.shards[usize::from(shard)];
-            (&shard.cells[shard.home(hash)], &shard.tags[shard.home(hash)])
+            let home = shard.home(hash);
+            (&shard.cells[home], &shard.tags[home])
         });
         prefetch(&homes.collect::<Vec<_>>(), |(cell, tag)| cell.hash ^ u32::from(**tag));
     }
@@ -91,7 +103,7 @@ impl HashTable {
         let shard = &mut self.shards[usize::from(shard)];
         let Some(at) = at.or_else(|| shard.make_room(hash)) else { return false };
         shard.fill(at, Cell { hash, number });
-        if shard.len > shard.homes() * 5 / 8 {
+        if shard.len > shard.homes() * 3 / 4 {
             shard.double();
         }
         true
@@ -136,12 +148,22 @@ impl Shard {
     #[inline]
     fn search(&self, hash: u32, is_key: impl Fn(u32) -> bool) -> Result<(u32, usize), Option<usize>> {
         let home = self.home(hash);
-        for (found, at) in self.tags[home..home + REACH].iter().zip(home..) {
-            if *found == EMPTY {
-                return Err(Some(at));
+        for (index, group) in self.tags[home..][..REACH].as_chunks().0.iter().enumerate() {
+            let group = Group::from_le_bytes(*group);
+            let first =
+                |found: Group| home + index * size_of::<Group>() + found.trailing_zeros() as usize / 8;
+            let empty = matches(group, EMPTY);
+            let before_empty = !empty & empty.wrapping_sub(1);
+            let mut candidates = matches(group, tag(hash)) & before_empty;
+            while candidates != 0 {
+                let cell = self.cells[first(candidates)];
+                if cell.hash == hash && is_key(cell.number) {
+                    return Ok((cell.number, first(candidates)));
+                }
+                candidates &= candidates - 1;
             }
-            if *found == tag(hash) && self.cells[at].hash == hash && is_key(self.cells[at].number) {
-                return Ok((self.cells[at].number, at));
+            if empty != 0 {
+                return Err(Some(first(empty)));
             }
         }
         Err(None)
@@ -153,8 +175,10 @@ impl Shard {
         self.len += 1;
     }
 
+    #[inline]
     fn vacancy(&self, hash: u32) -> Option<usize> {
-        self.search(hash, |_| false).err().flatten()
+        let home = self.home(hash);
+        self.tags[home..][..REACH].iter().position(|tag| *tag == EMPTY).map(|at| home + at)
     }
 
     /// Among millions of keys, some crowd a full shard by chance, and doubling separates them. In a sparse shard it is no chance.
@@ -170,9 +194,9 @@ impl Shard {
     #[inline(never)]
     fn double(&mut self) {
         let mut doubled = Self::new(2 * self.homes());
-        for cell in self.taken() {
+        self.taken().for_each(|cell| {
             doubled.fill(doubled.vacancy(cell.hash).expect("a doubled shard has room for each cell"), cell);
-        }
+        });
         *self = doubled;
     }
 
@@ -232,6 +256,16 @@ mod tests {
         let found = (0..3000).filter(|number| table.find(key_of(*number), key_of).is_ok());
         assert!(found.eq(held.iter().copied()));
         assert!(table.numbers().eq(held));
+    }
+
+    /// An emptied cell keeps its hash and number. After a tag of 1, its tag is a false match for 1.
+    #[test]
+    fn a_search_does_not_read_an_emptied_cell() {
+        let (mut shard, hashes) = (Shard::new(16), [0x101, 0x201]);
+        hashes.into_iter().zip(0..).for_each(|(hash, at)| shard.fill(at, Cell { hash, number: 7 }));
+        assert_eq!(shard.search(hashes[1], |_| true), Ok((7, 1)));
+        shard.clear(1);
+        assert_eq!(shard.search(hashes[1], |_| true), Err(Some(1)));
     }
 
     /// Row 4,468,513 of a benchmark found no cell within reach. The index sorted all rows, and later hashed them again, for seconds.
