@@ -181,7 +181,8 @@ impl Shard {
         self.tags[home..][..REACH].iter().position(|tag| *tag == EMPTY).map(|at| home + at)
     }
 
-    /// Among millions of keys, some crowd a full shard by chance, and doubling separates them. In a sparse shard it is no chance.
+    /// In a shard that is over half full, ordinary keys may take all cells within reach. Doubling separates them.
+    /// In an emptier shard only deliberate collisions do that, and they must not make it grow.
     #[cold]
     fn make_room(&mut self, hash: u32) -> Option<usize> {
         if self.len > self.homes() / 2 {
