@@ -5,6 +5,7 @@
 
 mod log;
 mod records;
+mod shelves;
 #[cfg(test)]
 mod tests;
 mod transaction;

@@ -20,9 +20,8 @@ use crate::gather::prefetch;
 use crate::id::{ContentHash, Dot, ReplicaId};
 use crate::row::stored::{StoredEntry, take_array, take_sized};
 use crate::row::{DeltaStart, take_put};
+use crate::store::memory::shelves::Shelves;
 
-/// Records in one allocation. Growth then copies little, and leaves little room unused.
-const SHELF: usize = 256;
 const CACHE_LINE: usize = 64;
 const INTACT: &str = "a record is as this module wrote it";
 /// The hash of a record whose entries carry their own hashes.
@@ -33,6 +32,13 @@ pub(super) struct Record {
     /// The content hash of the only entry, or [`INSIDE`]. The hash tree reads it without touching the body.
     hash: ContentHash,
     body: Body,
+}
+
+/// The record of a removed row.
+impl Default for Record {
+    fn default() -> Self {
+        Self { hash: INSIDE, body: Body::Own(Box::default()) }
+    }
 }
 
 #[derive(Clone)]
@@ -50,15 +56,14 @@ enum Body {
 struct SharedDelta {
     value: Arc<[u8]>,
     start: DeltaStart,
-    /// The records that referred to it. Some were replaced since.
+    /// The records that referred to it. Some were replaced or removed since.
     records: Vec<u32>,
 }
 
 /// See the module page.
 #[derive(Clone, Default)]
 pub(super) struct Records {
-    shelves: Vec<Vec<Record>>,
-    free: Vec<u32>,
+    shelves: Shelves<Record>,
     deltas: Vec<Option<SharedDelta>>,
     free_deltas: Vec<u32>,
     /// Replicas are few, and are never removed.
@@ -74,30 +79,20 @@ fn next_number(count: usize) -> u32 {
 impl Records {
     #[inline]
     pub(super) fn get(&self, number: u32) -> &Record {
-        &self.shelves[number as usize / SHELF][number as usize % SHELF]
+        self.shelves.get(number)
     }
 
     #[inline]
     pub(super) fn add(&mut self, record: Record) -> u32 {
-        if let Some(number) = self.free.pop() {
-            self.replace(number, record);
-            return number;
-        }
-        if self.shelves.last().is_none_or(|shelf| shelf.len() == SHELF) {
-            self.shelves.push(Vec::with_capacity(if self.shelves.is_empty() { 0 } else { SHELF }));
-        }
-        let full = self.shelves.len() - 1;
-        self.shelves[full].push(record);
-        next_number(full * SHELF + self.shelves[full].len() - 1)
+        self.shelves.add(record)
     }
 
     pub(super) fn replace(&mut self, number: u32, record: Record) -> Record {
-        core::mem::replace(&mut self.shelves[number as usize / SHELF][number as usize % SHELF], record)
+        core::mem::replace(self.shelves.get_mut(number).expect(INTACT), record)
     }
 
     pub(super) fn remove(&mut self, number: u32) -> Record {
-        self.free.push(number);
-        self.replace(number, Record { hash: INSIDE, body: Body::Own(Box::default()) })
+        self.shelves.remove(number)
     }
 
     #[inline]
@@ -210,7 +205,7 @@ impl Records {
         let SharedDelta { value, start, records } = self.deltas[number as usize].take().expect(INTACT);
         self.free_deltas.push(number);
         for record in records {
-            if let Record { hash, body: Body::Shared { delta, at } } = *self.get(record)
+            if let Some(&mut Record { hash, body: Body::Shared { delta, at } }) = self.shelves.get_mut(record)
                 && delta == number
             {
                 let (offset, key, payload) = take_put(&mut &value[at as usize..]).expect(INTACT);
