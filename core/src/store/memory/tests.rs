@@ -264,3 +264,31 @@ fn a_typed_commit_has_the_effect_of_its_bytes() {
     assert!(most_shared > 1 && store.plain[Table::Log as usize].is_empty());
     assert!(store.plain[Table::Dots as usize].is_empty() && store.plain[Table::Rows as usize].is_empty());
 }
+
+/// A delta lists the records that referred to it. Their shelves may be freed before it leaves the log.
+#[test]
+fn a_delta_leaves_the_log_after_its_rows_were_removed() {
+    let identity = Box::new(Ed25519::from_seed([1; 32]));
+    let config = Config::new(SpaceId([7; 32]));
+    let mut engine = Engine::open(config, identity, MemoryStore::new(), [2; 32]).unwrap();
+    let now = Now { mono_ms: 0, wall_ms: 1 };
+    for is_removal in [false, true] {
+        for key in (0..20).map(row_key) {
+            let write = |tx: &mut crate::engine::Transaction<'_, _>| match is_removal {
+                true => tx.remove(key),
+                false => tx.put(key, Payload::default()),
+            };
+            engine.write(now, write).unwrap();
+        }
+        while let Some(output) = engine.poll_output() {
+            let Output::Persist(commit) = output else { continue };
+            let result = engine.store_mut().apply(&commit);
+            engine.handle(now, Input::Persisted { commit: commit.id, result });
+        }
+    }
+    let mut store = engine.into_store();
+    let (first, _) = store.listed(Table::Log).remove(0);
+    assert!(store.log.get(&first).unwrap().shared.is_some());
+    store.change(Table::Log, &first, None);
+    assert_eq!((store.listed(Table::Log).len(), store.listed(Table::Rows).len()), (1, 0));
+}
