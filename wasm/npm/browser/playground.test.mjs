@@ -213,9 +213,9 @@ test("the page works by keyboard: all controls have names, and a moved step keep
 
 test("replicas converge on a lossy network", async (t) => {
   const page = await playground(t, "#seed=11&loss=10&delay=30", SMALL);
-  // A busy page joins many edits into a few messages, so one run may lose none.
-  for (let runs = 0; !/broke \d+ time/.test(await text(page, ".links")); runs += 1) {
-    assert.ok(runs < 5, "no link broke in five runs");
+  // A busy page joins many edits into a few messages, so one run may lose too few.
+  for (let runs = 0; !/broke \d+ times/.test(await text(page, ".links")); runs += 1) {
+    assert.ok(runs < 5, "no link broke twice in five runs");
     await page.click("#run");
     await equal(page, "no");
     await ended(page);
