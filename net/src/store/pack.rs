@@ -230,30 +230,42 @@ impl Packer {
     }
 }
 
+/// Returns the bits in which the eight bytes at an offset differ, if both slices have them.
+fn difference(one: &[u8], other: &[u8], at: usize) -> Option<u64> {
+    let word = |bytes: &[u8]| bytes.get(at..)?.first_chunk().copied().map(u64::from_le_bytes);
+    Some(word(one)? ^ word(other)?)
+}
+
 /// Returns the length of the common prefix.
 fn shared(one: &[u8], other: &[u8]) -> usize {
-    let words = one.as_chunks::<8>().0.iter().zip(other.as_chunks::<8>().0);
-    let start = 8 * words.take_while(|(one, other)| one == other).count();
-    start + one[start..].iter().zip(&other[start..]).take_while(|(one, other)| one == other).count()
+    let len = one.len().min(other.len());
+    let (one, other, mut at) = (&one[..len], &other[..len], 0);
+    // The last word may overlap the one before.
+    while let Some(bits) = difference(one, other, at) {
+        if bits != 0 || at + 8 == len {
+            return at + bits.trailing_zeros() as usize / 8;
+        }
+        at = (at + 8).min(len - 8);
+    }
+    one.iter().zip(other).take_while(|(one, other)| one == other).count()
 }
 
 /// Returns the offset and the length of the first run of at least four bytes in which two values agree, or zeros.
 fn shared_run(one: &[u8], other: &[u8]) -> (usize, usize) {
-    let mut from = 0;
-    // Hashes rarely agree in any byte, so the search skips eight bytes at a time.
-    while let (..RUN_GAP, Some(one), Some(other)) =
-        (from, one[from..].first_chunk(), other[from..].first_chunk())
-        && !has_zero_byte(u64::from_le_bytes(*one) ^ u64::from_le_bytes(*other))
-    {
-        from += 8;
+    let len = one.len().min(other.len()).min(RUN_GAP + 3);
+    let (start, other_start, mut at) = (&one[..len], &other[..len], 0);
+    // A word has five places at which four bytes can start. `fours` has a zero byte at each place where they agree.
+    while let Some(bits) = difference(start, other_start, at) {
+        let fours = bits | bits >> 8 | bits >> 16 | bits >> 24;
+        let zeros = fours.wrapping_sub(0x01_0101_0101) & !fours & 0x80_8080_8080;
+        if zeros != 0 {
+            at += zeros.trailing_zeros() as usize / 8;
+            break;
+        }
+        at += 5;
     }
-    let gap = (from..RUN_GAP.min(one.len().min(other.len()).saturating_sub(3)))
-        .find(|at| one[*at..at + 4] == other[*at..at + 4]);
+    let gap = (at..len.saturating_sub(3)).find(|at| start[*at..at + 4] == other_start[*at..at + 4]);
     gap.map_or((0, 0), |gap| (gap, shared(&one[gap..], &other[gap..])))
-}
-
-const fn has_zero_byte(word: u64) -> bool {
-    word.wrapping_sub(0x0101_0101_0101_0101) & !word & 0x8080_8080_8080_8080 != 0
 }
 
 fn put_number(bytes: &mut Vec<u8>, mut number: usize) {
@@ -375,6 +387,17 @@ mod tests {
     }
 
     properties! {
+        fn comparing_words_finds_what_comparing_bytes_finds(value: Vec<u8>, changes: Vec<(u8, u8)>, cut: u8) -> bool {
+            let mut other = value.clone();
+            for (at, bit) in changes.into_iter().take(usize::from(cut % 24)) {
+                other.iter_mut().skip(usize::from(at % 48)).take(1).for_each(|byte| *byte ^= 1 << (bit % 8));
+            }
+            other.truncate(usize::from(cut / 4));
+            let equal_from = |at: usize| value.iter().zip(&other).skip(at).take_while(|(a, b)| a == b).count();
+            let run = (0..RUN_GAP).map(|gap| (gap, equal_from(gap))).find(|(_, run)| *run >= 4);
+            shared(&value, &other) == equal_from(0) && shared_run(&value, &other) == run.unwrap_or_default()
+        }
+
         fn packs_hold_their_entries_and_only_single_entries_exceed_a_page(
             given: Vec<(Vec<bool>, u8, u16)>, evenly: bool
         ) -> bool {
