@@ -148,8 +148,9 @@ pub(super) fn failed(error: impl Into<redb::Error>) -> StoreError {
         E::Corrupted(why) => StoreError::Damaged(why),
         E::PreviousIo => StoreError::Io("reading failed before; open the store again".into()),
         E::DatabaseClosed => closed(),
-        // Unexpected tables, and locks that a caught panic poisoned.
+        // Unexpected tables and keys, and locks that a caught panic poisoned.
         error @ (E::TableTypeMismatch { .. }
+        | E::UnorderedKey
         | E::TableIsMultimap(_)
         | E::TypeDefinitionChanged { .. }
         | E::TableDoesNotExist(_)

@@ -1,6 +1,7 @@
 //! The engine's tables within one transaction of redb.
 
 use std::cell::{OnceCell, RefCell};
+use std::ops::Bound;
 
 use redb::{ReadableTable, WriteTransaction};
 use rejoin_core::store::{Store, StoreError, Table, Visit, WriteStore};
@@ -8,9 +9,12 @@ use rejoin_core::store::{Store, StoreError, Table, Visit, WriteStore};
 use super::buffered_backend::BufferedBackend;
 use super::error::failed;
 use super::layout::{Bytes, Layout, STORE, count_key, entry_count};
-use super::pack::{Packer, Room, Unpacker};
+use super::pack::{Pack, Packer, Room, Unpacker};
 use super::pending::{Change, Pending};
 use super::table::{TableReader, pack_of};
+
+/// A run of this many packs is inserted with a cursor, which rebuilds the pages above them only once.
+const CURSOR_PACKS: usize = 4;
 
 type WriteTable<'a> = redb::Table<'a, Bytes, Bytes>;
 
@@ -128,12 +132,28 @@ fn rewrite_pack(
     let old = old.filter(|(last, bytes)| !room.is_exceeded(last, bytes) || taken[count - 1].0 == *last);
     let (packer, added) = merged(room, old, taken)?;
     let mut packs = if is_append { packer.finish() } else { packer.finish_evenly()? };
-    let stale = old.map(|(last, _)| last.to_vec()).filter(|last| packs.iter().all(|pack| pack.last != *last));
-    packs.retain(|pack| old != Some((&pack.last, &pack.bytes)));
+    // A cursor rewrites the page before it. Next to a large pack, that could cost more than it saves.
+    let is_run =
+        packs.len() >= CURSOR_PACKS && !packs.iter().any(|pack| room.is_exceeded(&pack.last, &pack.bytes));
+    // A cursor cannot replace a pack, so a run removes the old one first.
+    let is_stale = |last: &Vec<u8>| is_run || packs.iter().all(|pack| pack.last != *last);
+    let stale = old.map(|(last, _)| last.to_vec()).filter(is_stale);
+    packs.retain(|pack| is_run || old != Some((&pack.last, &pack.bytes)));
     drop(found);
     stale.map_or(Ok(()), |last| set(table, &last, None))?;
-    packs.iter().try_for_each(|pack| set(table, &pack.last, Some(&pack.bytes)))?;
+    if is_run {
+        insert_run(table, &packs).map_err(failed)?;
+    } else {
+        packs.iter().try_for_each(|pack| set(table, &pack.last, Some(&pack.bytes)))?;
+    }
     Ok(added)
+}
+
+/// Inserts ascending packs that have no key of the table between them.
+fn insert_run(table: &mut WriteTable<'_>, packs: &[Pack]) -> Result<(), redb::Error> {
+    let mut cursor = table.lower_bound_mut(Bound::Included(packs[0].last.as_slice()))?;
+    packs.iter().try_for_each(|pack| cursor.insert_before(pack.last.as_slice(), pack.bytes.as_slice()))?;
+    Ok(cursor.close()?)
 }
 
 /// Packs the entries of an old pack with changes applied. Also returns the change in the number of entries.

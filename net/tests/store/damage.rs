@@ -13,7 +13,7 @@ use rejoin_testkit::setting;
 
 use crate::disk::TestDisk;
 use crate::random::Random;
-use crate::script::contents;
+use crate::script::{contents, runs};
 
 pub(crate) const NOW: Now = Now { mono_ms: 0, wall_ms: 1_700_000_000_000 };
 
@@ -140,6 +140,29 @@ fn a_flipped_bit_is_read_when_checksums_are_not_compared() {
     let ends = flips(&OpenOptions { verify_bytes: 0, ..OpenOptions::default() });
     println!("{} flips without comparing: {}", ends.len(), tally(&ends));
     assert!(ends.iter().any(|end| matches!(end, End::Noticed | End::Silent | End::ReadingFailed)));
+}
+
+/// redb's cursor also writes when it is dropped. If that panicked during another panic, the process would abort.
+#[test]
+fn packs_can_be_added_to_a_damaged_store_without_a_panic() {
+    let (disk, script) = (TestDisk::new(Vec::new()), runs());
+    let unchecked = OpenOptions { verify_bytes: 0, ..OpenOptions::default() };
+    let (store, writer) = RedbStore::open_on(disk.clone(), &unchecked).unwrap();
+    writer.commit(&script[0]).unwrap();
+    store.close().unwrap();
+    let (bytes, mut random, mut refused) = (disk.bytes(), Random(setting("REJOIN_SEED", 34)), 0);
+    // Only the rows have a branch page, which starts with 2, and leaves that are more than half full.
+    let of_rows = |at: &usize| bytes[*at] == 2 || bytes[*at] == 1 && bytes[at + 2048..at + 2056] != [0; 8];
+    let pages: Vec<usize> = (0..bytes.len()).step_by(4096).filter(of_rows).collect();
+    for _ in 0..setting("REJOIN_BIT_FLIPS", 400) {
+        // A page starts with its kind, its offsets and its links.
+        let (mut bytes, reach) = (bytes.clone(), [16, 256][random.below(2)]);
+        bytes[pages[random.below(pages.len())] + random.below(reach)] ^= 1 << random.below(8);
+        if let Ok((_store, writer)) = RedbStore::open_on(TestDisk::new(bytes), &unchecked) {
+            refused += script[1..].iter().filter(|commit| writer.commit(commit).is_err()).count();
+        }
+    }
+    assert!(refused > 0);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use rejoin_net::store::{OpenOptions, RedbStore, Writer};
 
 use crate::conformance::open;
 use crate::disk::{Fault, TestDisk};
-use crate::script::{commits, contents, models};
+use crate::script::{commits, contents, models, runs};
 
 /// A store on a failing disk, and the state that the host expects.
 struct Run {
@@ -58,11 +58,11 @@ impl Run {
     }
 }
 
-/// Returns an empty store, a script, and the script's counts: reads, changes, and used blocks before and after.
-fn prepared(seed: u64, count: usize) -> (Vec<u8>, Vec<Commit>, [usize; 4]) {
+/// Returns an empty store, the script, and its counts: reads, changes, and used blocks before and after.
+fn prepared(script: Vec<Commit>) -> (Vec<u8>, Vec<Commit>, [usize; 4]) {
     let disk = TestDisk::new(Vec::new());
     open(&disk).0.close().unwrap();
-    let (image, script) = (disk.bytes(), commits(count, seed));
+    let image = disk.bytes();
     let mut run = Run::new(&image, Fault::None);
     let before = run.disk.state().used.len();
     script.iter().for_each(|commit| run.commit(commit));
@@ -75,7 +75,7 @@ fn prepared(seed: u64, count: usize) -> (Vec<u8>, Vec<Commit>, [usize; 4]) {
 
 #[test]
 fn one_failed_write_loses_nothing_and_the_store_recovers() {
-    let (image, script, [_, changes, ..]) = prepared(11, 9);
+    let (image, script, [_, changes, ..]) = prepared(commits(9, 11));
     let mut refused = 0;
     for n in 1..=changes {
         let mut run = Run::new(&image, Fault::Change(n));
@@ -93,7 +93,7 @@ fn one_failed_write_loses_nothing_and_the_store_recovers() {
 
 #[test]
 fn one_failed_read_loses_nothing_and_the_store_recovers() {
-    let (image, script, [reads, ..]) = prepared(12, 9);
+    let (image, script, [reads, ..]) = prepared(commits(9, 12));
     let mut refused = 0;
     for n in 1..=reads {
         let mut run = Run::new(&image, Fault::Read(n));
@@ -106,9 +106,24 @@ fn one_failed_read_loses_nothing_and_the_store_recovers() {
     println!("each of {reads} readings failed once: {refused} commits refused");
 }
 
+/// redb's cursor keeps new packs in memory, so their errors come late.
+#[test]
+fn a_run_of_packs_is_stored_whole_or_refused() {
+    let (image, script, [reads, changes, ..]) = prepared(runs());
+    let mut refused = 0;
+    for fault in (1..=reads).map(Fault::Read).chain((1..=changes).map(Fault::Change)) {
+        let mut run = Run::new(&image, fault);
+        script.iter().for_each(|commit| run.commit(commit));
+        refused += run.refused.len();
+        let durable = run.durable.clone();
+        assert!(run.reopened() == durable, "{fault:?}");
+    }
+    assert!(refused > 0);
+}
+
 #[test]
 fn a_disk_that_rejects_writes_can_still_be_read() {
-    let (image, script, [_, changes, ..]) = prepared(13, 9);
+    let (image, script, [_, changes, ..]) = prepared(commits(9, 13));
     let (mut healed, mut there) = (0, 0);
     for n in 1..=changes {
         let mut run = Run::new(&image, Fault::ChangesFrom(n));
@@ -136,7 +151,7 @@ fn a_disk_that_rejects_writes_can_still_be_read() {
 
 #[test]
 fn a_full_disk_refuses_commits_until_there_is_room() {
-    let (image, script, [_, _, before, after]) = prepared(14, 20);
+    let (image, script, [_, _, before, after]) = prepared(commits(20, 14));
     let mut refused = 0;
     for blocks in before..after {
         let mut run = Run::new(&image, Fault::Full(blocks));
@@ -158,7 +173,7 @@ fn a_full_disk_refuses_commits_until_there_is_room() {
 
 #[test]
 fn a_commit_whose_last_sync_failed_is_stored_and_waits_to_be_shown() {
-    let (image, script, _) = prepared(15, 2);
+    let (image, script, _) = prepared(commits(2, 15));
     let mut there = 0;
     for n in 1.. {
         let mut run = Run::new(&image, Fault::Change(n));
@@ -189,7 +204,7 @@ fn a_commit_whose_last_sync_failed_is_stored_and_waits_to_be_shown() {
 /// Regression: a durable commit could not be shown while a write of host metadata was failing, and its space shut down.
 #[test]
 fn a_durable_commit_is_shown_while_a_metadata_write_fails() {
-    let (image, script, _) = prepared(16, 2);
+    let (image, script, _) = prepared(commits(2, 16));
     for n in 1..=10 {
         let mut run = Run::new(&image, Fault::None);
         run.writer.commit(&script[0]).unwrap();
@@ -206,7 +221,7 @@ fn a_durable_commit_is_shown_while_a_metadata_write_fails() {
 /// Regression: clones from before a failed commit kept reading pages that later commits had reused.
 #[test]
 fn a_clone_returns_its_snapshot_or_an_error() {
-    let (image, script, _) = prepared(17, 24);
+    let (image, script, _) = prepared(commits(24, 17));
     let mut given_up = 0;
     for n in 1..=12 {
         let mut run = Run::new(&image, Fault::None);
@@ -230,7 +245,7 @@ fn a_clone_returns_its_snapshot_or_an_error() {
 /// Regression: opening and closing took eight fsyncs, so `status` needed many seconds on a slow disk.
 #[test]
 fn a_store_that_is_only_read_stays_unchanged() {
-    let (image, script, _) = prepared(14, 3);
+    let (image, script, _) = prepared(commits(3, 14));
     let mut run = Run::new(&image, Fault::None);
     script.iter().for_each(|commit| run.commit(commit));
     run.store.close().unwrap();
@@ -245,7 +260,7 @@ fn a_store_that_is_only_read_stays_unchanged() {
 
 #[test]
 fn a_file_is_marked_as_open_by_a_commit_by_suspected_damage_and_if_it_is_not_verified() {
-    let (image, script, _) = prepared(14, 1);
+    let (image, script, _) = prepared(commits(1, 14));
     let is_marked = |disk: &TestDisk| !open(&TestDisk::new(disk.bytes())).0.was_closed();
     let (mut written, suspect) = (Run::new(&image, Fault::None), Run::new(&image, Fault::None));
     assert!(!is_marked(&written.disk));

@@ -9,7 +9,7 @@ use rejoin_core::store::{Change, Commit, MemoryStore, Merge, Merged, Store, Stor
 use rejoin_testkit::{sample_or, setting};
 
 use crate::conformance::{open, scanned};
-use crate::disk::TestDisk;
+use crate::disk::{Event, TestDisk};
 use crate::random::Random;
 use crate::script::contents;
 
@@ -139,4 +139,21 @@ fn a_long_path_is_stored_once_for_a_pack() {
     writer.commit(&Commit::new(0, (0..4000).map(dot).collect())).unwrap();
     store.close().unwrap();
     assert!(disk.bytes().len() < 4000 * 100, "{} bytes", disk.bytes().len());
+}
+
+#[test]
+fn large_values_are_added_without_rewriting_their_neighbour() {
+    const SIZE: usize = 200_000;
+    let disk = TestDisk::new(Vec::new());
+    let ((_store, writer), mut random) = (open(&disk), Random(4));
+    for id in 0..2 {
+        let changes = (0..4).map(|number| (Table::Rows, vec![id, number], Some(random.bytes(SIZE))));
+        writer.commit(&Commit::new(id.into(), changes.collect())).unwrap();
+    }
+    let is_value = |bytes: &[u8]| bytes.len() > SIZE && bytes.iter().any(|byte| *byte != 0);
+    let events = &disk.state().events;
+    assert_eq!(
+        events.iter().filter(|event| matches!(event, Event::Write(_, bytes) if is_value(bytes))).count(),
+        8
+    );
 }

@@ -32,6 +32,16 @@ pub(crate) fn commits(count: usize, seed: u64) -> Vec<Commit> {
     commits
 }
 
+/// Commits that each add several packs in one place: to an empty table, at its end, in its middle and at its start.
+pub(crate) fn runs() -> Vec<Commit> {
+    let mut random = Random(13);
+    let run = |(id, start): (u64, u8)| {
+        let changes = (0..24).map(|number| (Table::Rows, vec![start, number], Some(random.bytes(900))));
+        Commit::new(id, changes.collect())
+    };
+    (0..).zip([1, 3, 2, 0]).map(run).collect()
+}
+
 /// A small model of the end of a bulk sync: one transaction moves the staged entries into the rows, last first.
 #[derive(Debug)]
 struct Unstage;
