@@ -3,6 +3,8 @@
 //! redb verifies a file only as a whole. This module notes the checksum of each page that redb verifies or writes, and
 //! compares it at each later read. Closing saves the checksums next to the store. That file is only a cache: if it is
 //! missing, damaged, old or made for other contents, the next opening verifies the whole store.
+//!
+//! A store that is too large to be verified keeps the checksums that it has, however old they are.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -18,6 +20,8 @@ pub(super) const PAGE_BYTES: u64 = 4096;
 const FORMAT: u8 = 1;
 /// Verifying a shorter file takes a few milliseconds, so its checksums are not saved.
 const SAVED_FROM_BYTES: u64 = 4 << 20;
+/// Pages up to this offset have a checksum, even in a store that is too large to be verified. They take 16 MiB.
+const CHECKED_BYTES: u64 = 16 << 30;
 /// After this time an opening verifies the whole file again. That finds damage in pages that no reader asks for.
 const VALID_FOR: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 /// No page has this checksum.
@@ -48,10 +52,10 @@ struct Known {
 
 impl Checksums {
     /// Loads the saved checksums of a store, if they are valid for a file with this header.
-    pub(super) fn load(store: &Path, end: u64, header: Option<&[u8]>) -> Self {
+    pub(super) fn load(store: &Path, verify_bytes: u64, header: Option<&[u8]>) -> Self {
         // The process may change its working directory later.
         let store = std::path::absolute(store).unwrap_or_else(|_| store.to_owned());
-        let checksums = Self { store, end, known: Mutex::default() };
+        let checksums = Self { store, end: verify_bytes.max(CHECKED_BYTES), known: Mutex::default() };
         *checksums.known() = header.and_then(|header| checksums.read(header)).unwrap_or_default();
         checksums
     }
@@ -129,7 +133,7 @@ impl Checksums {
 
     fn encode(&self, header: &[u8]) -> Option<Vec<u8>> {
         let (mut bytes, known) = (self.stamp(header)?, self.known());
-        bytes.extend(known.verified_at?.as_secs().to_le_bytes());
+        bytes.extend(known.verified_at.unwrap_or_default().as_secs().to_le_bytes());
         bytes.extend(known.pages.iter().flat_map(|page| page.to_le_bytes()));
         bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
         Some(bytes)
@@ -140,10 +144,11 @@ impl Checksums {
         let (body, _) =
             bytes.split_last_chunk().filter(|(body, crc)| crc32fast::hash(body).to_le_bytes() == **crc)?;
         let (seconds, pages) = body.strip_prefix(stamp.as_slice())?.split_first_chunk()?;
-        let verified_at = Duration::from_secs(u64::from_le_bytes(*seconds));
-        now().checked_sub(verified_at).filter(|age| *age < VALID_FOR)?;
+        let is_recent =
+            |at: &Duration| !at.is_zero() && now().checked_sub(*at).is_some_and(|age| age < VALID_FOR);
+        let verified_at = Some(Duration::from_secs(u64::from_le_bytes(*seconds))).filter(is_recent);
         let pages = pages.as_chunks().0.iter().map(|page| u32::from_le_bytes(*page)).collect();
-        Some(Known { pages, verified_at: Some(verified_at) })
+        Some(Known { pages, verified_at })
     }
 }
 

@@ -54,10 +54,10 @@ impl Disk {
         Ok(free.then(|| Arc::new(disk)))
     }
 
-    /// Keeps checksums of the pages below `end`, next to the file's final path. Call it before the first opening.
-    pub(super) fn keep_checksums(&self, path: &Path, end: u64) {
+    /// Keeps checksums of the pages, next to the file's final path. Call it before the first opening.
+    pub(super) fn keep_checksums(&self, path: &Path, verify_bytes: u64) {
         let header = self.access(|backend| Ok(closed_header(backend))).ok().flatten();
-        self.checksums.get_or_init(|| Checksums::load(path, end, header.as_deref()));
+        self.checksums.get_or_init(|| Checksums::load(path, verify_bytes, header.as_deref()));
     }
 
     pub(super) fn checksums(&self) -> Option<&Checksums> {
@@ -120,7 +120,9 @@ impl Disk {
     pub(super) fn close(&self) {
         let backend = self.backend.write().unwrap_or_else(PoisonError::into_inner).take();
         if let Some(backend) = backend {
-            if let Some(checksums) = self.checksums() {
+            // A refused file was neither verified nor written. Its checksums may come from damaged pages.
+            let is_accepted = |checksums: &&Checksums| checksums.are_complete() || self.written_end() > 0;
+            if let Some(checksums) = self.checksums().filter(is_accepted) {
                 checksums.save(closed_header(&*backend).as_deref());
             }
             // Ignore errors: nothing is buffered, and dropping the file releases the lock.

@@ -19,9 +19,12 @@
 //! in the worst case the file.
 //!
 //! **Damage** that is detected becomes an error, never a panic or data. After a crash, opening verifies the whole
-//! file. Up to [`OpenOptions::verify_bytes`], each page is also checked when it is read. Larger files rely on the engine's
-//! hash of each entry, which does not cover recent deltas or the store's own record. Without verification, 34 of 400
-//! single-bit flips were read back undetected. redb's panics are caught, which needs `panic = "unwind"`.
+//! file. Each page is also compared with its checksum when it is read. Above [`OpenOptions::verify_bytes`], a page may have
+//! none, for example in a copied file. It then relies on the engine's hash of each entry, which does not cover recent deltas
+//! or the store's own record. Without checksums, 34 of 400 single-bit flips were read back undetected.
+//!
+//! redb's panics are caught, which needs `panic = "unwind"`. One case aborts the process: damage in redb's list of freed
+//! pages, if that page has no checksum. The next opening then reports the damage.
 //!
 //! **A full disk** makes a commit fail. Reads continue, and a later commit succeeds once there is room. See [`Writer`].
 
@@ -91,6 +94,7 @@ pub struct OpenOptions {
     /// If the file has at most this many bytes, no page is used before it was compared with a checksum.
     ///
     /// Opening verifies all used pages, unless the last closing left a valid [checksum file](checksum_file).
+    /// A larger file is not verified, and only the pages that have a checksum are compared.
     /// A larger value finds more damage early, and a smaller one opens large stores faster. After a crash, checksums
     /// are always verified. Measured on two cores with the file in memory: 0.3 ms without verification, 20 ms for 129
     /// MB and 275 ms for 516 MB; after a crash, 128 ms and 701 ms.

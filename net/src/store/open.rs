@@ -19,7 +19,6 @@ use rejoin_core::store::{StoreError, Table};
 use tracing::warn;
 
 use super::buffered_backend::BufferedBackend;
-use super::checksums::Checksums;
 use super::disk::{Disk, HEADER_BYTES, IN_USE, MAGIC};
 use super::error::{OpenError, failed, guard, io_error};
 use super::handle::{Handle, Tables};
@@ -170,18 +169,19 @@ impl Opening {
 /// Inspects a disk without writing to it.
 pub(super) fn look(disk: &Arc<Disk>, options: &OpenOptions, place: &str) -> Result<Opening, OpenError> {
     let (is_clean, checksums) = (look_at_header(disk, place)?, disk.checksums());
+    let is_small = disk.len().is_ok_and(|len| len <= options.verify_bytes);
     // If this fails, redb's own verification decides. A changed page may hold all its data still.
     if is_clean
-        && checksums.is_some_and(Checksums::are_complete)
-        && let Ok(opening) = look_again(disk, options, place)
+        && checksums.is_some_and(|checksums| checksums.are_complete() || !is_small)
+        && let decided @ (Ok(_) | Err(OpenError::Newer { .. })) = look_again(disk, options, place)
     {
-        return Ok(opening);
+        return decided;
     }
     checksums.inspect(|checksums| checksums.forget());
     // By itself, redb verifies after a crash only if there was a commit since the last closing.
-    let verifies = !is_clean || disk.len().is_ok_and(|len| len <= options.verify_bytes);
+    let verifies = !is_clean || is_small || checksums.is_some();
     let opening = open_database(disk, options, place, verifies)?;
-    checksums.filter(|_| verifies).inspect(|checksums| checksums.complete());
+    checksums.inspect(|checksums| checksums.complete());
     Ok(Opening { closed: is_clean, ..opening })
 }
 

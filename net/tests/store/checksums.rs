@@ -1,6 +1,7 @@
 //! A large store opens without reading all its pages. Damage is still never read as data.
 
 use std::assert_matches;
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -143,4 +144,73 @@ fn a_store_that_was_not_closed_is_verified() {
     fs::write(checksum_file(&path), saved).unwrap();
     damage(&path, 3);
     assert_refused(&path, "after a crash");
+}
+
+#[test]
+fn a_refused_store_gets_no_checksums() {
+    let (_folder, path) = large_store();
+    fs::remove_file(checksum_file(&path)).unwrap();
+    damage(&path, 3);
+    assert_refused(&path, "it is verified");
+    assert!(!checksum_file(&path).exists(), "they would describe the damaged pages");
+}
+
+/// Opens a store that is too large to be verified.
+fn open_unverified(path: &Path) -> Result<(RedbStore, Writer), OpenError> {
+    RedbStore::open(path, &OpenOptions { verify_bytes: 1 << 20, ..OpenOptions::default() })
+}
+
+#[test]
+fn a_store_that_is_too_large_to_verify_keeps_its_checksums() {
+    let (_folder, path) = large_store();
+    open_unverified(&path).unwrap().0.close().unwrap();
+    damage(&path, 3);
+    decay(&checksum_file(&path), |bytes| age(bytes, 8));
+    let (store, _) = open_unverified(&path).expect("the opening does not read that page");
+    assert_eq!(store.get(Table::Stage, &[7]).unwrap(), Some(value(7)));
+    assert_matches!(store.get(Table::Stage, &[3]), Err(StoreError::Damaged(_)));
+    let _ = store.close();
+    assert_matches!(open_unverified(&path).err(), Some(OpenError::Damaged { .. }));
+}
+
+#[test]
+fn a_store_that_was_never_verified_checks_the_pages_that_it_has_written() {
+    let (_folder, path) = large_store();
+    fs::remove_file(checksum_file(&path)).unwrap();
+    damage(&path, 3);
+    let (store, writer) = open_unverified(&path).expect("nothing is known about that page");
+    writer.commit(&Commit::new(0, vec![(Table::Stage, vec![VALUES], Some(value(VALUES)))])).unwrap();
+    store.close().unwrap();
+    assert_refused(&path, "these checksums do not replace a verification");
+    damage(&path, VALUES);
+    let (store, _) = open_unverified(&path).expect("the opening does not read that page");
+    assert_matches!(store.get(Table::Stage, &[VALUES]), Err(StoreError::Damaged(_)));
+}
+
+/// Regression: a flipped bit in redb's list of freed pages made it panic twice at the next commit, which aborted the process.
+#[test]
+fn damage_in_the_pages_of_redb_is_an_error_in_a_store_of_any_size() {
+    let (_folder, path) = large_store();
+    add(&path, [0].into_iter());
+    let (bytes, checksums) = (fs::read(&path).unwrap(), fs::read(checksum_file(&path)).unwrap());
+    let modified = fs::metadata(&path).unwrap().modified().unwrap();
+    // redb's own tables have small leaves. A leaf starts with 1, and its sixth byte is part of an offset.
+    let is_small_leaf =
+        |at: &usize| bytes[*at..].starts_with(&[1, 0]) && bytes[at + 4088..at + 4096] == [0; 8];
+    let mut ends = BTreeSet::new();
+    for page in (0..bytes.len()).step_by(4096).filter(is_small_leaf) {
+        let mut bytes = bytes.clone();
+        bytes[page + 5] ^= 0x10;
+        fs::write(&path, bytes).unwrap();
+        File::options().write(true).open(&path).unwrap().set_modified(modified).unwrap();
+        fs::write(checksum_file(&path), &checksums).unwrap();
+        let commit = Commit::new(0, vec![(Table::Stage, vec![1], None)]);
+        ends.insert(match open_unverified(&path).map(|(_store, writer)| writer.commit(&commit)) {
+            Err(OpenError::Damaged { .. }) => "refused",
+            Ok(Err(StoreError::Damaged(why))) if !why.contains("panicked") => "failed",
+            Ok(Ok(_)) => "unused page",
+            other => panic!("page at {page}: {other:?}"),
+        });
+    }
+    assert!(ends.contains("refused") && ends.contains("failed"), "{ends:?}");
 }
