@@ -187,6 +187,18 @@ fn a_store_that_was_never_verified_checks_the_pages_that_it_has_written() {
     assert_matches!(store.get(Table::Stage, &[VALUES]), Err(StoreError::Damaged(_)));
 }
 
+#[test]
+fn a_large_store_is_verified_if_its_opening_reads_a_changed_page() {
+    let (_folder, path) = large_store();
+    // The number of transactions follows the keys of its table. Nothing else would show that it is wrong.
+    let keys = b"countpacked_dotspacked_rowspacked_stage";
+    decay(&path, |bytes| {
+        let copies: Vec<_> = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(keys)).collect();
+        copies.into_iter().for_each(|at| bytes[at + keys.len()] ^= 1);
+    });
+    assert_matches!(open_unverified(&path).err(), Some(OpenError::Damaged { .. }));
+}
+
 /// Regression: a flipped bit in redb's list of freed pages made it panic twice at the next commit, which aborted the process.
 #[test]
 fn damage_in_the_pages_of_redb_is_an_error_in_a_store_of_any_size() {

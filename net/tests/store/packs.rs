@@ -143,17 +143,17 @@ fn a_long_path_is_stored_once_for_a_pack() {
 
 #[test]
 fn large_values_are_added_without_rewriting_their_neighbour() {
-    const SIZE: usize = 200_000;
+    const SIZE: usize = 100_000;
     let disk = TestDisk::new(Vec::new());
     let ((_store, writer), mut random) = (open(&disk), Random(4));
     for id in 0..2 {
         let changes = (0..4).map(|number| (Table::Rows, vec![id, number], Some(random.bytes(SIZE))));
         writer.commit(&Commit::new(id.into(), changes.collect())).unwrap();
     }
-    let is_value = |bytes: &[u8]| bytes.len() > SIZE && bytes.iter().any(|byte| *byte != 0);
-    let events = &disk.state().events;
-    assert_eq!(
-        events.iter().filter(|event| matches!(event, Event::Write(_, bytes) if is_value(bytes))).count(),
-        8
-    );
+    let filled = |event: &Event| match event {
+        Event::Write(_, bytes) => bytes.iter().filter(|byte| **byte != 0).count(),
+        _ => 0,
+    };
+    let written: usize = disk.state().events.iter().map(filled).sum();
+    assert_eq!((written + SIZE / 2) / SIZE, 8, "{written} bytes");
 }
