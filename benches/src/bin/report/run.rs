@@ -116,7 +116,7 @@ pub(crate) fn beside(program: &str) -> Result<PathBuf, String> {
 
 fn rounds(case: &Case, contenders: &[&Contender], amount: Amount) -> Result<Vec<Cell>, String> {
     let (most, enough, patience) = match amount {
-        Amount::Full => (5, Duration::from_secs(6), Duration::from_secs(1800)),
+        Amount::Full => (21, Duration::from_secs(6), Duration::from_secs(1800)),
         Amount::Quick => (2, Duration::from_secs(2), Duration::from_secs(60)),
     };
     let mut cells: Vec<_> = contenders.iter().map(|_| (Cell::Figures(Vec::new()), Duration::ZERO)).collect();

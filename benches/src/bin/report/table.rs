@@ -47,11 +47,12 @@ Unless noted, a row has a key of 16 hexadecimal characters and a value of 32 (48
 ";
 
 const METHOD: &str = "
-Times are CPU time unless noted: the median of up to five rounds, in which the libraries take turns. They are accurate to about 30 %.
+Times are CPU time unless noted: the median of up to 21 rounds, in which the libraries take turns. A library gets no new round after six seconds.
+The times are accurate to about 30 %.
 A virtual machine's speed can vary twofold, so compare times within one row only. The allocator counts the heap.
 Ratios also depend on the processor: W1 with 100 rows reached 2.1 x yrs on an AMD EPYC of family 25, and 1.0 x on an Intel Xeon at 2 GHz.
 On an EPYC of family 23, W1 with 100 rows and W2 missed their goals by up to 14 %.
-On an EPYC of family 25, single rounds of W8 gave 1.7 to 3.0 M writes/s, and those of crdts 1.9 to 3.4 M. The ratio of their medians was 0.86 (21 rounds).
+On an EPYC of family 25, single rounds of W8 gave 1.7 to 3.0 M writes/s, and those of crdts 1.9 to 3.4 M.
 Absolute goals depend on the machine's speed. The merge of W3, the rate of bulk, the time of import and the median of W13 meet their goals only in some runs.
 Bytes and messages are exact. Each program verifies its result, by reading all rows back or comparing both replicas.
 
