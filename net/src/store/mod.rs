@@ -23,8 +23,8 @@
 //! none, for example in a copied file. It then relies on the engine's hash of each entry, which does not cover recent deltas
 //! or the store's own record. Without checksums, 34 of 400 single-bit flips were read back undetected.
 //!
-//! redb's panics are caught, which needs `panic = "unwind"`. One case aborts the process: damage in redb's list of freed
-//! pages, if that page has no checksum. The next opening then reports the damage.
+//! redb's panics are caught, which needs `panic = "unwind"`. One known case aborts the process: damage in redb's list of freed
+//! pages, if that page has no checksum. The next opening then verifies the whole file.
 //!
 //! **A full disk** makes a commit fail. Reads continue, and a later commit succeeds once there is room. See [`Writer`].
 
