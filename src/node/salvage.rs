@@ -63,7 +63,7 @@ pub struct Salvaged {
     /// Entries that were skipped because the file was salvaged before. Writing them again would revive removed rows and
     /// count additions twice.
     pub before: u64,
-    /// Rows that cannot be read.
+    /// Entries that cannot be read. There may be more, if the file's own count is damaged too.
     pub unreadable: u64,
 }
 
@@ -217,8 +217,9 @@ fn find(
 ) -> Result<Found> {
     let mut found = Found::default();
     let known = space.replica().version_vector()?;
-    let mut failed = None;
-    let unreadable = visit_intact(remains, &mut |row, entry| {
+    let (mut failed, mut read) = (None, 0);
+    let missing = visit_intact(remains, &mut |row, entry| {
+        read += 1;
         let is_counter = matches!(row.kind(), Kind::PN_COUNTER | Kind::G_COUNTER | Kind::BOUNDED_COUNTER);
         let is_own = knowledge.is_own(&entry.dot.replica);
         if known.contains(&entry.dot) {
@@ -240,7 +241,8 @@ fn find(
             found.rows.push((row.clone(), entry.clone()));
         }
     });
-    found.counts.unreadable = unreadable;
+    // The file's count includes the entries whose part of the index is lost too.
+    found.counts.unreadable = remains.entries().and_then(|all| all.checked_sub(read)).unwrap_or(missing);
     // The entry that a row shows comes first, so that it overtakes the others.
     found.rows.sort_by(|(one, a), (other, b)| {
         (one, Reverse(precedence(one, a))).cmp(&(other, Reverse(precedence(other, b))))

@@ -1,14 +1,22 @@
-//! Salvage gives counters the values that a sync with the lost store would have given them.
+//! Salvage recovers what a damaged file still holds, and gives counters the values that a sync would have given them.
 
+use std::collections::BTreeMap;
 use std::fs;
+use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
 use rejoin::core::crdt::{GCounterView, PnCounterView};
+use rejoin::core::store::{Commit, Store, Table};
+use rejoin::net::store::{OpenOptions, RedbStore};
 use rejoin::{Grant, Node, Result, Salvage, Space, Ticket};
+use rejoin_testkit::{sample_or, setting};
 use tempfile::TempDir;
 
-use crate::{Task, equal, folder, node};
+use crate::{Task, equal, folder, node, refused};
 
 #[derive(Clone, Copy, Debug)]
 enum Change {
@@ -57,7 +65,9 @@ fn values(space: &Space) -> Result<Vec<i64>> {
 }
 
 fn file_in(home: &TempDir) -> PathBuf {
-    fs::read_dir(home.path().join("node/spaces")).unwrap().next().unwrap().unwrap().path()
+    let files = fs::read_dir(home.path().join("node/spaces")).unwrap().map(|file| file.unwrap().path());
+    // The names of the store's other files start with its own.
+    files.min().unwrap()
 }
 
 /// Salvages all of a file into an empty space, twice.
@@ -221,5 +231,138 @@ async fn a_damaged_write_ahead_log_is_quarantined_with_its_store_and_salvaged() 
     restarted.salvage(file, Salvage { alone: true, others: false }).await?;
     let squares = restarted.space_by_id(&board.id())?.map::<u32, u32>("squares");
     assert_eq!((squares.len()?, squares.get(&29)?), (29, Some(841)), "only the damaged record is lost");
+    Ok(())
+}
+
+type Rows = BTreeMap<u32, String>;
+
+const PAGE: usize = 4096;
+
+/// Writes rows with random keys, then removes a tenth and overwrites a tenth. Returns the rows that are left.
+async fn closed_store(home: &TempDir, log_bytes: u64, random: &mut StdRng) -> Result<(Ticket, Rows)> {
+    let node = Node::builder(home.path().join("node")).offline(true).log_bytes(log_bytes).open().await?;
+    let board = node.create("board").await?;
+    let (map, mut rows) = (board.map::<u32, String>("m"), Rows::new());
+    for _ in 0..40 {
+        let keys: [u32; 100] = random.random();
+        let written = board.batch(|batch| {
+            for key in keys {
+                rows.insert(key, format!("{:032x}", random.random::<u128>()));
+                batch.put(&map, key, rows[&key].clone());
+            }
+            Ok(())
+        });
+        written.await?;
+        for pair in keys[..20].chunks(2) {
+            rows.remove(&pair[0]);
+            map.remove(&pair[0]).detach()?;
+            rows.insert(pair[1], format!("{:032x}", random.random::<u128>()));
+            map.put(pair[1], rows[&pair[1]].clone()).detach()?;
+        }
+    }
+    let ticket = board.ticket(Grant::Write).await?;
+    node.close().await?;
+    Ok((ticket, rows))
+}
+
+/// Salvages a file into an empty space. Checks that no row is wrong and that each lost one is counted. Returns their number.
+async fn lost_rows(ticket: &Ticket, file: &Path, rows: &Rows) -> Result<usize> {
+    let node = Node::memory_builder().offline(true).open().await?;
+    let space = node.join(ticket).await?;
+    let counts = node.salvage(file, Salvage { alone: true, others: false }).await?;
+    let found = space.map::<u32, String>("m").entries()?;
+    assert!(found.iter().all(|(key, value)| rows.get(key) == Some(value)), "a removed or old value is back");
+    let lost = rows.len() - found.len();
+    assert_eq!((counts.written, counts.here, counts.unreadable), (found.len() as u64, 0, lost as u64));
+    Ok(lost)
+}
+
+/// Regression: tables were only read from their two ends. A dozen bad pages could lose a third of the rows, and few of those were counted.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_bad_page_loses_only_its_own_rows() -> Result<()> {
+    const BAD: usize = 16;
+    const ROWS_IN_A_PAGE: usize = 50;
+    let (home, mut random) = (folder(), StdRng::seed_from_u64(setting("REJOIN_SEED", 1)));
+    let (ticket, rows) = closed_store(&home, 0, &mut random).await?;
+    let file = file_in(&home);
+    let sound = fs::read(&file).unwrap();
+    // A leaf of redb starts with 1. The small tables, and the list of all tables, fill less than half a page.
+    let is_large_leaf =
+        |page: &[u8]| page[0] == 1 && page.iter().filter(|byte| **byte != 0).count() > PAGE / 2;
+    let leaves =
+        Vec::from_iter((0..sound.len()).step_by(PAGE).filter(|at| is_large_leaf(&sound[*at..][..PAGE])));
+    let mut all = 0;
+    for round in 0..sample_or(6, 300) {
+        let mut bytes = sound.clone();
+        for at in leaves.sample(&mut random, BAD) {
+            let page = &mut bytes[*at..][..PAGE];
+            if round % 2 == 0 { page.fill(0) } else { random.fill(&mut page[512..1024]) }
+        }
+        fs::write(&file, bytes).unwrap();
+        let lost = lost_rows(&ticket, &file, &rows).await?;
+        assert!(lost <= BAD * ROWS_IN_A_PAGE, "round {round}: {lost} rows are lost");
+        all += lost;
+    }
+    assert!(all > 0, "no page of rows was hit");
+    Ok(())
+}
+
+/// Flips a bit in each value of a table that has this text. An empty text means the last byte of each value.
+fn spoil(file: &Path, table: Table, text: &str) {
+    let (store, writer) = RedbStore::open(file, &OpenOptions::default()).unwrap();
+    let mut changes = Vec::new();
+    let scanned = store.scan(table, &[], &mut |key, value| {
+        if let Some(at) = (0..value.len()).rfind(|at| value[*at..].starts_with(text.as_bytes())) {
+            let mut value = value.to_vec();
+            value[at] ^= 1;
+            changes.push((table, key.to_vec(), Some(value)));
+        }
+        ControlFlow::Continue(())
+    });
+    scanned.unwrap();
+    writer.commit(&Commit::new(0, changes)).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_replaces_damaged_rows() -> Result<()> {
+    let home = folder();
+    let (ticket, rows) = closed_store(&home, 8 << 20, &mut StdRng::seed_from_u64(1)).await?;
+    let file = file_in(&home);
+    spoil(&file, Table::Rows, "");
+    assert_eq!(lost_rows(&ticket, &file, &rows).await?, 0);
+    spoil(&file, Table::Log, rows.values().next().unwrap());
+    assert_eq!(lost_rows(&ticket, &file, &rows).await?, 1);
+    Ok(())
+}
+
+/// Regression: with the count of the file lost too, salvage reported no loss.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_loss_of_unknown_size_is_reported() -> Result<()> {
+    let home = folder();
+    let (ticket, _) = closed_store(&home, 0, &mut StdRng::seed_from_u64(1)).await?;
+    let file = file_in(&home);
+    let mut bytes = fs::read(&file).unwrap();
+    // Only the list of all tables is left.
+    let others =
+        bytes.chunks_mut(PAGE).skip(1).filter(|page| !page.windows(8).any(|word| word == b"replicas"));
+    others.for_each(|page| page.fill(0));
+    fs::write(&file, bytes).unwrap();
+    let node = Node::memory_builder().offline(true).open().await?;
+    node.join(&ticket).await?;
+    let counts = node.salvage(file, Salvage { alone: true, others: true }).await?;
+    assert_eq!((counts.written, counts.unreadable), (0, 1));
+    Ok(())
+}
+
+/// Regression: salvage succeeded, and counted no unreadable entry.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_file_without_a_readable_table_is_refused() -> Result<()> {
+    let home = folder();
+    let (ticket, rows) = closed_store(&home, 0, &mut StdRng::seed_from_u64(1)).await?;
+    let file = file_in(&home);
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[PAGE..].fill(0);
+    fs::write(&file, bytes).unwrap();
+    refused(lost_rows(&ticket, &file, &rows).await, "its list of tables cannot be read");
     Ok(())
 }

@@ -12,12 +12,14 @@ use std::ops::Bound;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use redb::{BackendError, ConcurrencyMode, ReadOnlyDatabase, ReadableDatabase, StorageBackend};
+use redb::{
+    BackendError, ConcurrencyMode, ReadOnlyDatabase, ReadableDatabase, ReadableTableMetadata, StorageBackend,
+};
 use rejoin_core::store::{Store, StoreError, Table, Visit};
 
 use super::disk::{IN_USE, MAGIC};
 use super::error::{OpenError, guard};
-use super::layout::{Bytes, Definition, HOST, Layout, SALT, STORE};
+use super::layout::{Bytes, Definition, HOST, Layout, SALT, STORE, entry_count};
 use super::recent::Recent;
 use super::table::TableReader;
 use super::wal::{Records, wal_file};
@@ -28,6 +30,8 @@ type ReadTable = TableReader<redb::ReadOnlyTable<Bytes, Bytes>>;
 pub struct Remains {
     tables: Readable,
     recent: Recent,
+    /// The number of dots in the tables, as the file states it.
+    dots: Option<u64>,
     host: Result<ReadTable, StoreError>,
     _database: ReadOnlyDatabase,
 }
@@ -61,8 +65,21 @@ impl Remains {
         let open_in = |layout: Layout, table| open(layout.definition(table), layout.packs(table));
         let either = |table| open_in(Layout::Packed, table).or_else(|_| open_in(Layout::Plain, table));
         let (tables, host) = (Readable(Table::ALL.map(either)), open(HOST, None));
-        let recent = open(STORE, None).ok().and_then(|store| recent(path, &store)).unwrap_or_default();
-        Ok(Self { tables, recent, host, _database: database })
+        if host.is_err() && tables.0.iter().all(Result::is_err) {
+            return Err(OpenError::Damaged { place, why: "its list of tables cannot be read".into() });
+        }
+        let store = open(STORE, None).ok();
+        let recent = store.as_ref().and_then(|store| recent(path, store)).unwrap_or_default();
+        let dots = match tables.table(Table::Dots) {
+            Ok(plain) if plain.room().is_none() => guard(|| plain.table().len()).ok(),
+            _ => store.and_then(|store| entry_count(store.table(), Table::Dots).ok()),
+        };
+        Ok(Self { tables, recent, dots, host, _database: database })
+    }
+
+    /// Returns the number of live entries that the store had, including the unreadable ones. `None` if that number is lost too.
+    pub fn entries(&self) -> Option<u64> {
+        self.recent.count(&self.tables, Table::Dots, self.dots?).ok()
     }
 
     /// Returns a value of the host table, if it is readable.
