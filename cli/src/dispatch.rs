@@ -50,7 +50,7 @@ async fn on_own_node(data: &Path, request: &Request, show: &mut Show<'_>) -> Res
     }
     let node = arguments::tuned(builder)?.open().await?;
     observe::name(&node);
-    let unusable = failure::unusable(&node);
+    let mut unusable = failure::unusable(&node);
     let mut answer = Answer::new(show);
     let command = async {
         // The hub of a ticket may name other hubs as the holders.
@@ -64,6 +64,9 @@ async fn on_own_node(data: &Path, request: &Request, show: &mut Show<'_>) -> Res
         true => serve::beside(data, &node, command).await,
         false => command.await,
     };
+    // A restore may have replaced a damaged space.
+    let still = failure::unusable(&node);
+    unusable.retain(|space| still.iter().any(|other| other.words == space.words));
     let spaces = node.open_spaces();
     let closed = node.close().await;
     outcome?;

@@ -11,6 +11,7 @@ use super::resolve;
 use crate::answer::{Answer, Unit};
 use crate::arguments;
 use crate::failure::{DAMAGED, Failure, unusable};
+use crate::phrases::count;
 use crate::request::absolute;
 
 /// Writes a backup. With `advises`, it also reminds the owner of a closed space to save the device key.
@@ -83,6 +84,7 @@ pub(super) async fn restore(
     let what = Restore { only: asked.space.clone(), name: asked.name.clone() };
     let (tell, told) = watch::channel(None);
     let progress = move |now: rejoin::Progress| _ = tell.send_replace(Some((now.done, now.of)));
+    let aside = node.quarantined();
     let work = node
         .restore_each(file, what, progress, |space, saved| (space.name().to_owned(), space.role(), saved));
     let spaces = with_progress(work, told, Unit::Bytes, answer).await?;
@@ -97,6 +99,10 @@ pub(super) async fn restore(
         restored.push(described);
     }
     answer.say(restored.into());
+    for file in node.quarantined().iter().filter(|file| advises && !aside.contains(file)) {
+        let file = file.display();
+        answer.note(format!("the damaged file was set aside: run `rejoin salvage {file}` to recover the changes since this backup"));
+    }
     if advises {
         answer.note("the next sync deletes the rows that were deleted since this backup; after it, `restore --into-space` brings them back");
     }
@@ -107,6 +113,7 @@ pub(super) async fn salvage(
     node: &Node,
     file: &str,
     what: Salvage,
+    advises: bool,
     answer: &mut Answer<'_>,
 ) -> Result<(), Failure> {
     let Salvaged { written, here, removed, overtaken, of_others, before, unreadable } =
@@ -121,6 +128,18 @@ pub(super) async fn salvage(
         "written": written, "here": here, "removed": removed, "overtaken": overtaken, "of_others": of_others,
         "before": before, "unreadable": unreadable,
     }));
+    if advises && unreadable > 0 {
+        answer.note(format!(
+            "{} of this file cannot be read: if no other device has them, try `restore --into-space` with a backup",
+            count(unreadable, "change")
+        ));
+    }
+    if advises && of_others > 0 {
+        answer.note(format!(
+            "skipped {} of other devices: if those devices are gone for good, pass `--others`",
+            count(of_others, "change")
+        ));
+    }
     Ok(())
 }
 

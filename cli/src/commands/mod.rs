@@ -216,7 +216,14 @@ async fn with_data(
         Command::Restore(asked) if asked.into_space => copy::restore(node, asked, answer).await,
         Command::Restore(asked) => backup::restore(node, asked, !request.json, answer).await,
         Command::Salvage { file, alone, others } => {
-            backup::salvage(node, file, rejoin::Salvage { alone: *alone, others: *others }, answer).await
+            backup::salvage(
+                node,
+                file,
+                rejoin::Salvage { alone: *alone, others: *others },
+                !request.json,
+                answer,
+            )
+            .await
         }
         Command::Counter(command) => data::counter(node, command, receipt, answer).await,
         Command::Bounded(command) => bounded::bounded(node, command, receipt, answer).await,

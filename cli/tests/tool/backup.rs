@@ -263,7 +263,12 @@ fn salvage_takes_the_changes_of_other_devices_only_when_asked() {
     bo.ask("forget board board --even-so");
     bo.ask("restore saved");
     for (options, likes) in [("--alone", 1), ("--alone --others", 11)] {
-        bo.ask(&format!("salvage old {options}"));
+        let said = bo.line(&format!("salvage old {options}"));
+        assert_eq!(
+            (said.code, said.err.contains("skipped 1 change of other devices")),
+            (0, likes == 1),
+            "{said:?}"
+        );
         assert_eq!(bo.ask("counter get board/likes")["value"], likes, "{options}");
     }
 }

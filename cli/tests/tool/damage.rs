@@ -230,6 +230,7 @@ fn a_file_that_is_not_a_store_is_left_untouched() {
     }
 }
 
+/// Regression: the restore ended with "cannot be used" and "nothing was changed".
 #[test]
 fn a_restore_replaces_a_damaged_space() {
     let pair = Pair::new();
@@ -238,7 +239,8 @@ fn a_restore_replaces_a_damaged_space() {
     pair.home.refused(&["restore", &backup], ERROR, "is here already");
     pair.with(&vec![7; pair.sound.len()], "nothing of it is left");
     let restored = pair.home.run(&["restore", &backup]);
-    assert!(restored.code == 0 && restored.err.contains("cannot be used"), "{restored:?}");
+    assert!(restored.code == 0 && !restored.err.contains("cannot be used"), "{restored:?}");
+    assert!(restored.err.contains("set aside: run `rejoin salvage"), "{restored:?}");
     assert_eq!(pair.home.json(&["export", "board"]), pair.export);
     let status = pair.home.json(&["status"]);
     assert_eq!((&status["unusable"], status["quarantined"].as_array().map(Vec::len)), (&json!([]), Some(1)));

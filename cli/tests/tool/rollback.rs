@@ -342,6 +342,21 @@ fn a_corrupted_row_is_never_served() {
     comes_back(&home, &other, &damaged, 0);
 }
 
+/// Regression: only the JSON output had the number of lost changes.
+#[test]
+fn salvage_says_how_many_changes_are_lost() {
+    let home = Home::with_space("board");
+    import(&home, 0..20).fine();
+    // The log would have a second copy of the row.
+    home.json(&["purge", "board"]);
+    tamper(&home, Table::Rows, |_, value| Some(value[1..].to_vec()));
+    let serving = home.serve(&[]);
+    let aside = event(&serving, "quarantined")["file"].as_str().expect("a path").to_owned();
+    let said = home.run(&["salvage", &aside, "--alone"]);
+    assert!(said.out == "19\n" && said.err.contains("1 change of this file cannot be read"), "{said:?}");
+    serving.stop();
+}
+
 #[test]
 fn a_corrupted_index_is_never_trusted() {
     for change in [|_: &[u8], _: &[u8]| None, |_: &[u8], value: &[u8]| Some([&value[1..], &[0]].concat())] {
