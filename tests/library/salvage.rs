@@ -1,8 +1,8 @@
 //! Salvage recovers what a damaged file still holds, and gives counters the values that a sync would have given them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -277,33 +277,64 @@ async fn lost_rows(ticket: &Ticket, file: &Path, rows: &Rows) -> Result<usize> {
     Ok(lost)
 }
 
+/// The leaves of redb that fill more than half a page, which leaves out the small tables and the list of all tables.
+fn large_leaves(file: &[u8]) -> Vec<Range<usize>> {
+    // A leaf has a 1, the number of its pairs, the end of each key, and the end of each value.
+    let leaf = |at: usize| {
+        let [1, _, low, high] = *file[at..].first_chunk()? else { return None };
+        let last = file.get(at + 8 * usize::from(u16::from_le_bytes([low, high]))..)?.first_chunk()?;
+        Some(at..at + u32::from_le_bytes(*last) as usize)
+    };
+    let leaves = (0..file.len()).step_by(PAGE).filter_map(leaf);
+    leaves.filter(|leaf| (PAGE / 2..4 * PAGE).contains(&leaf.len()) && leaf.end <= file.len()).collect()
+}
+
+/// The keys of the rows in a leaf. A pack may omit the start of a value.
+fn keys_in(leaf: &[u8], rows: &Rows) -> BTreeSet<u32> {
+    let words = HashSet::<&[u8]>::from_iter(leaf.windows(8));
+    rows.iter().filter(|(_, value)| words.contains(&value.as_bytes()[24..])).map(|(key, _)| *key).collect()
+}
+
 /// Regression: tables were only read from their two ends. A dozen bad pages could lose a third of the rows, and few of those were counted.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bad_page_loses_only_its_own_rows() -> Result<()> {
-    const BAD: usize = 16;
-    const ROWS_IN_A_PAGE: usize = 50;
     let (home, mut random) = (folder(), StdRng::seed_from_u64(setting("REJOIN_SEED", 1)));
     let (ticket, rows) = closed_store(&home, 0, &mut random).await?;
     let file = file_in(&home);
-    let sound = fs::read(&file).unwrap();
-    // A leaf of redb starts with 1. The small tables, and the list of all tables, fill less than half a page.
-    let is_large_leaf =
-        |page: &[u8]| page[0] == 1 && page.iter().filter(|byte| **byte != 0).count() > PAGE / 2;
-    let leaves =
-        Vec::from_iter((0..sound.len()).step_by(PAGE).filter(|at| is_large_leaf(&sound[*at..][..PAGE])));
-    let mut all = 0;
+    let (sound, mut all) = (fs::read(&file).unwrap(), 0);
     for round in 0..sample_or(6, 300) {
-        let mut bytes = sound.clone();
-        for at in leaves.sample(&mut random, BAD) {
-            let page = &mut bytes[*at..][..PAGE];
-            if round % 2 == 0 { page.fill(0) } else { random.fill(&mut page[512..1024]) }
+        let (mut bytes, mut hit) = (sound.clone(), 0);
+        for leaf in large_leaves(&sound).sample(&mut random, 16) {
+            hit += keys_in(&sound[leaf.clone()], &rows).len();
+            let leaf = &mut bytes[leaf.clone()];
+            if round % 2 == 0 { leaf.fill(0) } else { random.fill(&mut leaf[512..1024]) }
         }
         fs::write(&file, bytes).unwrap();
         let lost = lost_rows(&ticket, &file, &rows).await?;
-        assert!(lost <= BAD * ROWS_IN_A_PAGE, "round {round}: {lost} rows are lost");
+        // The search can miss a leaf between several bad ones, and the index may lack some of its rows too.
+        assert!(lost <= hit + 100, "round {round}: {lost} rows are lost, and {hit} were hit");
         all += lost;
     }
     assert!(all > 0, "no page of rows was hit");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_index_finds_the_rows_between_a_bad_first_and_last_page() -> Result<()> {
+    let home = folder();
+    let (ticket, rows) = closed_store(&home, 0, &mut StdRng::seed_from_u64(1)).await?;
+    let file = file_in(&home);
+    let (mut bytes, mut hit) = (fs::read(&file).unwrap(), BTreeSet::new());
+    for leaf in large_leaves(&bytes) {
+        let keys = keys_in(&bytes[leaf.clone()], &rows);
+        if keys.first() == rows.keys().next() || keys.last() == rows.keys().next_back() {
+            hit.extend(keys);
+            bytes[leaf].fill(0);
+        }
+    }
+    fs::write(&file, bytes).unwrap();
+    let lost = lost_rows(&ticket, &file, &rows).await?;
+    assert!((2..=hit.len()).contains(&lost), "{lost} rows are lost, and {} were hit", hit.len());
     Ok(())
 }
 

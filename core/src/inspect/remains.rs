@@ -56,23 +56,25 @@ impl Authors {
 /// If parts of both the rows and the index are unreadable, more may be lost, and the number is at least 1.
 pub fn visit_intact<S: Store>(store: &S, visit: &mut dyn FnMut(&RowKey, &Entry)) -> u64 {
     let mut seen = DotSet::default();
-    let has_all_rows = around_damage(store, Table::Rows, &mut |key, value| {
-        if let Ok(row) = RowKey::from_bytes(key) {
-            visit_row(&row, value, &mut seen, visit);
-        }
-    });
+    let has_all_rows =
+        around_damage(store, Table::Rows, &mut |key, value| _ = visit_row(key, value, &mut seen, visit));
     let mut missing = BTreeMap::new();
     let has_all_dots = around_damage(store, Table::Dots, &mut |key, value| {
         let Ok((dot, hash, row)) = decode_dot(key, value) else { return };
-        if seen.contains(&dot) {
-            return;
+        // The search may have missed the page of this row. The rows before it may be out of reach for a lookup.
+        if !seen.contains(&dot)
+            && let Ok(Some(value)) = store.get(Table::Rows, row.as_bytes())
+            && visit_row(row.as_bytes(), &value, &mut seen, visit).is_continue()
+        {
+            let _ = store.scan_back(Table::Rows, row.as_bytes(), &mut |key, value| {
+                visit_row(key, value, &mut seen, visit)
+            });
         }
-        // If the whole row is intact, it was skipped between two damaged pages, or the index is wrong.
-        let value = store.get(Table::Rows, row.as_bytes()).ok().flatten().unwrap_or_default();
-        if !visit_row(&row, &value, &mut seen, visit) && !seen.contains(&dot) {
+        if !seen.contains(&dot) {
             missing.insert(dot, hash);
         }
     });
+    missing.retain(|dot, _| !seen.contains(dot));
     around_damage(store, Table::Log, &mut |key, value| {
         let Ok(record) = Logged::parse(key, value).and_then(|logged| logged.read()) else { return };
         // The hash in the index proves that a put is unchanged, and that it is still live.
@@ -86,21 +88,28 @@ pub fn visit_intact<S: Store>(store: &S, visit: &mut dyn FnMut(&RowKey, &Entry))
     (missing.len() as u64).max((!has_all_rows && !has_all_dots).into())
 }
 
-/// Visits the intact entries of a row that were not seen before. Returns whether the whole row is intact.
-fn visit_row(row: &RowKey, value: &[u8], seen: &mut DotSet, visit: &mut dyn FnMut(&RowKey, &Entry)) -> bool {
-    let entries = codec::decode::<Vec<Entry>>(value).unwrap_or_default();
-    let mut intact = 0;
-    for entry in entries.iter().filter(|entry| entry.is_intact(row)) {
-        intact += 1;
-        if !seen.contains(&entry.dot) {
+/// Visits the intact entries of a row that were not seen before. Breaks if there are none.
+fn visit_row(
+    key: &[u8],
+    value: &[u8],
+    seen: &mut DotSet,
+    visit: &mut dyn FnMut(&RowKey, &Entry),
+) -> ControlFlow<()> {
+    let mut flow = ControlFlow::Break(());
+    let (Ok(row), Ok(entries)) = (RowKey::from_bytes(key), codec::decode::<Vec<Entry>>(value)) else {
+        return flow;
+    };
+    for entry in entries {
+        if !seen.contains(&entry.dot) && entry.is_intact(&row) {
             seen.insert(entry.dot);
-            visit(row, entry);
+            visit(&row, &entry);
+            flow = ControlFlow::Continue(());
         }
     }
-    intact > 0 && intact == entries.len()
+    flow
 }
 
-/// Reads the parts of a table that can be reached, in any order. The values may be damaged.
+/// Reads the parts of a table that can be reached, in any order. `take` may get an entry twice, or a damaged one.
 /// Returns whether no scan failed.
 fn around_damage<S: Store>(store: &S, table: Table, take: &mut dyn FnMut(&[u8], &[u8])) -> bool {
     let mut is_whole = true;
@@ -112,20 +121,20 @@ fn around_damage<S: Store>(store: &S, table: Table, take: &mut dyn FnMut(&[u8], 
             let (mut first, mut last) = (high.clone(), low.clone());
             let mut read = |key: &[u8], value: &[u8], is_past: bool| {
                 // A damaged key or pointer may lead anywhere, also to a page that is no longer used.
-                if !store.get(table, key).is_ok_and(|found| found.as_deref() == Some(value)) {
-                    return ControlFlow::Continue(());
-                }
-                if is_past {
-                    return ControlFlow::Break(());
-                }
-                if low.as_slice() < key && key < high.as_slice() {
-                    take(key, value);
-                    if key < first.as_slice() {
-                        key.clone_into(&mut first);
+                match store.get(table, key).map(|found| found.as_deref() == Some(value)) {
+                    Ok(true) if is_past => return ControlFlow::Break(()),
+                    Ok(true) if low.as_slice() < key && key < high.as_slice() => {
+                        take(key, value);
+                        if key < first.as_slice() {
+                            key.clone_into(&mut first);
+                        }
+                        if key > last.as_slice() {
+                            key.clone_into(&mut last);
+                        }
                     }
-                    if key > last.as_slice() {
-                        key.clone_into(&mut last);
-                    }
+                    Ok(_) => {}
+                    // The lookup of a sound key may pass the damaged page before it.
+                    Err(_) => take(key, value),
                 }
                 ControlFlow::Continue(())
             };
@@ -161,7 +170,11 @@ mod tests {
     use alloc::string::String;
 
     use super::*;
-    use crate::store::{StoreError, Visit};
+    use crate::clock::Timestamp;
+    use crate::id::Dot;
+    use crate::row::{Kind, Object, Payload};
+    use crate::store::format::dot_value;
+    use crate::store::{Commit, MemoryStore, StoreError, Visit};
 
     const KEYS: u64 = 2000;
 
@@ -210,6 +223,23 @@ mod tests {
         fn scan_back(&self, _: Table, end: &[u8], visit: Visit<'_>) -> Result<(), StoreError> {
             self.walk((0..from(end)).rev(), visit)
         }
+    }
+
+    #[test]
+    fn the_intact_entry_of_a_damaged_row_is_visited_once() {
+        let row = Object::new(Kind::LWW_MAP, "m").unwrap().row(b"key").unwrap();
+        let dots = [1, 2].map(|id| Dot::new(ReplicaId::from_bytes([id; 16]), 1));
+        let entries = dots.map(|dot| Entry::new(&row, dot, Timestamp(1), Payload::default()));
+        let mut value = Entry::encode_row(&entries);
+        *value.last_mut().unwrap() ^= 1;
+        let mut changes = vec![(Table::Rows, row.as_bytes().to_vec(), Some(value))];
+        for Entry { dot, hash, .. } in &entries {
+            changes.push((Table::Dots, dot.to_bytes().to_vec(), Some(dot_value(hash, row.as_bytes()))));
+        }
+        let (mut store, mut visited) = (MemoryStore::new(), Vec::new());
+        store.apply(&Commit::new(0, changes)).unwrap();
+        let lost = visit_intact(&store, &mut |_, entry| visited.push(entry.dot));
+        assert_eq!((visited, lost), (vec![dots[0]], 1));
     }
 
     #[test]
