@@ -145,6 +145,10 @@ pub(super) fn failed(error: impl Into<redb::Error>) -> StoreError {
     use redb::Error as E;
     match error.into() {
         E::Io(error) => io_error(&error),
+        // "Primary" is redb's name for the newest commit.
+        E::Corrupted(why) if why.starts_with("Primary is corrupted") => {
+            StoreError::Damaged("a page does not match its checksum".into())
+        }
         E::Corrupted(why) => StoreError::Damaged(why),
         E::PreviousIo => StoreError::Io("reading failed before; open the store again".into()),
         E::DatabaseClosed => closed(),

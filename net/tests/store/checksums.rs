@@ -76,7 +76,7 @@ fn a_damaged_page_fails_its_read_and_the_next_opening() {
         let read = store.get(Table::Stage, &[key]).map(drop);
         assert_matches!(read, Err(StoreError::Damaged(_)));
         let _ = store.close();
-        assert_refused(&path, "the damage is not forgotten");
+        assert_matches!(open(&path).err(), Some(OpenError::Damaged { why, .. }) if why.contains("does not match its checksum"));
     }
 }
 
