@@ -338,6 +338,24 @@ async fn the_index_finds_the_rows_between_a_bad_first_and_last_page() -> Result<
     Ok(())
 }
 
+/// Regression: after one read beyond the end of the file, as in a file that is cut short, redb refused all later reads.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_page_beyond_the_end_of_the_file_loses_only_its_own_rows() -> Result<()> {
+    let home = folder();
+    let (ticket, rows) = closed_store(&home, 0, &mut StdRng::seed_from_u64(1)).await?;
+    let file = file_in(&home);
+    let mut bytes = fs::read(&file).unwrap();
+    // An inner page has a 2 and the number of its keys. Then come the checksum of each child, and the page number of each.
+    for page in bytes.chunks_mut(PAGE).filter(|page| page[0] == 2 && (8..150).contains(&page[2])) {
+        let children = usize::from(page[2]) + 1;
+        page[8 + 16 * children + 8 * (children / 2) + 2] |= 0x0f;
+    }
+    fs::write(&file, bytes).unwrap();
+    let lost = lost_rows(&ticket, &file, &rows).await?;
+    assert!((1..rows.len() / 10).contains(&lost), "{lost} rows are lost");
+    Ok(())
+}
+
 /// Flips a bit in each value of a table that has this text. An empty text means the last byte of each value.
 fn spoil(file: &Path, table: Table, text: &str) {
     let (store, writer) = RedbStore::open(file, &OpenOptions::default()).unwrap();

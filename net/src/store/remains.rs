@@ -134,7 +134,22 @@ impl Store for Readable {
     }
 }
 
-/// A read-only backend that hides the file's "in use" flag.
+/// Makes redb reject the children of an inner page that claim over 64 MiB. It would allocate up to 4 GiB for each try to read one.
+fn drop_huge_children(page: &mut [u8]) {
+    const MOST_ORDER: u8 = 14;
+    // An inner page has a 2 and the number of its keys. From byte 8 come a checksum of each child, and then the number of each.
+    let Some(&[2, _, low, high]) = page.first_chunk() else { return };
+    let children = usize::from(u16::from_le_bytes([low, high])) + 1;
+    let numbers = page.get_mut(8 + 16 * children..).unwrap_or_default().as_chunks_mut::<8>().0;
+    // The top five bits of a number are the order: the child has 2^order pages.
+    for [.., top] in numbers.iter_mut().take(children) {
+        if *top >> 3 > MOST_ORDER {
+            *top = u8::MAX;
+        }
+    }
+}
+
+/// A read-only backend that hides the file's "in use" flag, and has zeros beyond the end of the file.
 #[derive(Debug)]
 struct AsClosed(Mutex<File>);
 
@@ -146,8 +161,15 @@ impl StorageBackend for AsClosed {
     fn read(&self, offset: u64, out: &mut [u8]) -> Result<(), BackendError> {
         use std::io::{Read, Seek, SeekFrom};
         let mut file = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        file.seek(SeekFrom::Start(offset))?;
-        file.read_exact(out)?;
+        let left = usize::try_from(file.metadata()?.len().saturating_sub(offset)).unwrap_or(usize::MAX);
+        let (inside, beyond) = out.split_at_mut(left.min(out.len()));
+        if left > 0 {
+            file.seek(SeekFrom::Start(offset))?;
+            file.read_exact(inside)?;
+        }
+        // After an error, redb would refuse all later reads. Zeros spoil only this page.
+        beyond.fill(0);
+        drop_huge_children(inside);
         let flags = (MAGIC.len() as u64).checked_sub(offset).and_then(|at| usize::try_from(at).ok());
         if let Some(flags) = flags.and_then(|at| out.get_mut(at)) {
             *flags &= !IN_USE;
@@ -190,5 +212,35 @@ impl StorageBackend for AsClosed {
 
     fn query_lock_range(&self, _: Bound<u64>, _: Bound<u64>) -> Result<bool, BackendError> {
         Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use redb::Database;
+
+    use super::*;
+
+    /// Regression: one flipped bit made each try allocate 256 MiB, and a salvage took minutes.
+    #[test]
+    fn a_huge_child_is_rejected_before_it_is_read() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("store");
+        let database = Database::create(&path).unwrap();
+        let write = database.begin_write().unwrap();
+        let mut log = write.open_table(Layout::Packed.definition(Table::Log)).unwrap();
+        (0..4).for_each(|key| drop(log.insert([key].as_slice(), [key; 3000].as_slice()).unwrap()));
+        drop(log);
+        write.commit().unwrap();
+        drop(database);
+        let mut bytes = fs::read(&path).unwrap();
+        for page in bytes.chunks_mut(4096).filter(|page| page.starts_with(&[2, 0, 3, 0])) {
+            page[8 + 16 * 4 + 7] ^= 0x80;
+        }
+        fs::write(&path, bytes).unwrap();
+        let remains = Remains::open(&path).unwrap();
+        let error = remains.get(Table::Log, &[0]).unwrap_err().to_string();
+        assert!(error.contains("order"), "{error}");
+        assert_eq!(remains.get(Table::Log, &[1]).unwrap(), Some(vec![1; 3000]));
     }
 }
