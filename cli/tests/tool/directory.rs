@@ -36,7 +36,7 @@ fn new_and_old_directories_are_for_their_owner_only() {
     assert_private(home.data());
     home.ask("backup saved");
     fs::write(home.file(), "not a store").expect("written");
-    home.line("restore saved").noted("cannot be used");
+    home.line("restore saved").noted("set aside");
     assert_private(&home.data().join("quarantine"));
     open_to_all(home.data());
     home.ask("spaces");
