@@ -136,7 +136,7 @@ pub(super) async fn salvage(
     }
     if advises && of_others > 0 {
         answer.note(format!(
-            "skipped {} of other devices: if those devices are gone for good, pass `--others`",
+            "skipped {} of other devices: if those devices are permanently gone, pass `--others`",
             count(of_others, "change")
         ));
     }
